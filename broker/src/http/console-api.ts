@@ -32,8 +32,7 @@ export function registerConsole(app: FastifyInstance, parts: ConsoleParts): void
   )
   const summary = 'Server-sent events: overview, samples (once a second) and events of the cluster'
   app.get('/stream', { schema: { tags: [tag], summary } }, (request, reply) => {
-    const { user } = visitorOf(request)
-    const stream = streams.open({ request, reply, user, ended: () => feed.remove(stream) })
+    const stream = streams.open({ request, reply, ended: () => feed.remove(stream) })
     feed.add(stream)
   })
   registerTopics(app, port, streams)

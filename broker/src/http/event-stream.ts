@@ -1,5 +1,7 @@
 /** Server-sent events: long answers, to which events are added until either side ends them. */
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { ANONYMOUS } from '../security/authenticator.ts'
+import { visitorOf } from './gate.ts'
 
 /** A page that does not read is not waited for. */
 const BEHIND_BYTES_MAX = 4 * 1024 * 1024
@@ -14,7 +16,8 @@ export interface EventStream {
 export interface Opened {
   readonly request: FastifyRequest
   readonly reply: FastifyReply
-  readonly user: string
+  /** Asked before each event, since rules change. */
+  readonly isAllowed?: () => boolean
   /** Called once. */
   readonly ended: () => void
 }
@@ -27,7 +30,8 @@ export function frameOf(event: string, data: unknown): string {
 export class EventStreams {
   readonly #open = new Map<FastifyReply['raw'], string>()
 
-  open({ request, reply, user, ended }: Opened): EventStream {
+  open({ request, reply, isAllowed = () => true, ended }: Opened): EventStream {
+    const { user, isOpen, mayStay } = visitorOf(request)
     reply.hijack()
     const { raw } = reply
     raw.writeHead(200, {
@@ -37,7 +41,8 @@ export class EventStreams {
     })
     // How soon the browser asks again when the stream breaks.
     raw.write('retry: 1000\n\n')
-    this.#open.set(raw, user)
+    // A name that was not proved ends with the first user, whatever it is.
+    this.#open.set(raw, isOpen ? ANONYMOUS : user)
     const sign = setInterval(() => raw.write(':\n\n'), SIGN_MS)
     request.raw.socket.setNoDelay?.(true)
     raw.once('close', () => {
@@ -48,7 +53,7 @@ export class EventStreams {
     return {
       send: (frame) => {
         if (raw.destroyed) return
-        if (raw.writableLength > BEHIND_BYTES_MAX) raw.destroy()
+        if (raw.writableLength > BEHIND_BYTES_MAX || !mayStay() || !isAllowed()) raw.destroy()
         else raw.write(frame)
       },
     }

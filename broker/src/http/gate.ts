@@ -40,6 +40,8 @@ export interface Admitted {
   readonly isOpen: boolean
   /** Undefined: everything is allowed. */
   readonly access: Access | undefined
+  /** Streams outlast their request, and ask again: a token expires, a tag is taken away. */
+  readonly mayStay: () => boolean
 }
 
 const CLIENT_ID = 'http'
@@ -61,10 +63,15 @@ export function actorOf(request: FastifyRequest): Actor {
   return { by: visitorOf(request).user, from: `http ${request.ip}` }
 }
 
-/** Messages are for those whom a rule lets subscribe there. Throws ProblemError. */
+/** Messages are for those whom a rule lets subscribe there. */
+export function mayRead(request: FastifyRequest, address: string): boolean {
+  return visitorOf(request).access?.maySubscribe(address) ?? true
+}
+
+/** Throws ProblemError. */
 export function requireReader(request: FastifyRequest, address: string): void {
-  const { access, user } = visitorOf(request)
-  if (access === undefined || access.maySubscribe(address)) return
+  if (mayRead(request, address)) return
+  const { user } = visitorOf(request)
   throw new ProblemError('forbidden', `${user} has no rule to subscribe to ${address}`)
 }
 /** A user with this tag sees everything but messages, for which it needs rules. */
@@ -108,20 +115,24 @@ export async function identify(
 export function rightsOf(
   { tagsOf }: Pick<Gate, 'tagsOf'>,
   visitor: Visitor,
-  { user, access, isUnproved = false }: SignedIn,
+  { user, access, until, isUnproved = false }: SignedIn,
 ): Admitted {
+  const isInTime = () => until === undefined || until > Date.now()
+  const all = { user, mayChange: true, access: undefined, mayStay: isInTime }
   if (isUnproved) {
-    if (isLocal(visitor)) return { user, mayChange: true, isOpen: true, access: undefined }
+    if (isLocal(visitor)) return { ...all, isOpen: true }
     throw new ProblemError('forbidden', 'there are no users: only the loopback interface is open')
   }
-  if (access === undefined) return { user, mayChange: true, isOpen: false, access }
+  if (access === undefined) return { ...all, isOpen: false }
   if (access.tenant !== DEFAULT_TENANT) {
     throw new ProblemError(
       'forbidden',
       `${user} belongs to a tenant, and this shows the whole cluster`,
     )
   }
-  if (tagsOf(user).includes(LOOKS)) return { user, mayChange: false, isOpen: false, access }
+  const looks = () => tagsOf(user).includes(LOOKS)
+  const mayStay = () => isInTime() && looks()
+  if (looks()) return { user, mayChange: false, isOpen: false, access, mayStay }
   throw new ProblemError('forbidden', `${user} is no administrator`)
 }
 

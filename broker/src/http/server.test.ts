@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import type { FastifyInstance } from 'fastify'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { BrokerError } from '../core/errors.ts'
 import type { Message } from '../core/message.ts'
 import type { Authenticated, Credentials } from '../security/authenticator.ts'
@@ -88,6 +88,7 @@ function consolePort(): typeof port {
 let app: FastifyInstance
 let asked: Page[]
 let readiness: Readiness
+let tags: readonly string[]
 let found: Authenticated
 let given: Credentials | undefined
 const log: object[] = []
@@ -117,6 +118,7 @@ beforeEach(async () => {
   asked = []
   log.length = 0
   recorded = []
+  tags = ['monitoring']
   port = consolePort()
   readiness = { ready: true, checks: [{ name: 'member', ok: true, detail: '' }] }
   found = { kind: 'in', user: 'anonymous', access: undefined, isUnproved: true }
@@ -132,7 +134,7 @@ beforeEach(async () => {
       return Promise.resolve(found)
     },
     console: port,
-    tagsOf: (user) => (user === 'watcher' ? ['monitoring'] : []),
+    tagsOf: (user) => (user === 'watcher' ? tags : []),
     origins: () => ['https://ops.example'],
     onRevoked: (listener) => {
       revoke = listener
@@ -262,6 +264,45 @@ describe('the console', () => {
     revoke('root')
     expect((await get('/api/v1/session', { cookie })).code).toBe(401)
   })
+
+  test('a sign-in under any name, from before there were users, ends with the first of them', async () => {
+    found = { kind: 'in', user: 'mallory', access: undefined, isUnproved: true }
+    const signed = await send('POST', 'session', { body: { user: 'mallory', password: 'x' } })
+    const cookie = String(signed.headers['set-cookie']).replace(/;.*/, '')
+    found = { kind: 'not-authorised' }
+    revoke('anonymous')
+    expect((await get('/api/v1/session', { cookie })).code).toBe(401)
+  })
+
+  test.each(['first user', 'rule', 'tag', 'time'])(
+    'live messages end with the right to see them (%s)',
+    async (change) => {
+      let isRuled = true
+      const ruled = { tenant: 'default', maySubscribe: () => isRuled } as never
+      const until = Date.now() + 3_600_000
+      found =
+        change === 'first user'
+          ? { kind: 'in', user: 'mallory', access: undefined, isUnproved: true }
+          : { kind: 'in', user: 'watcher', access: ruled, until }
+      let pass = (_message: Message): void => undefined
+      port.listen = (_filter, take) => {
+        pass = take
+        return () => undefined
+      }
+      const base = await app.listen({ host: '127.0.0.1', port: 0 })
+      const reader = (await fetch(`${base}/api/v1/messages/live?filter=a/b`)).body?.getReader()
+      await reader?.read()
+      if (change === 'first user') revoke('anonymous')
+      if (change === 'rule') isRuled = false
+      if (change === 'tag') tags = []
+      if (change === 'time') {
+        const now = vi.spyOn(Date, 'now').mockReturnValue(until)
+        onTestFinished(() => now.mockRestore())
+      }
+      pass(MESSAGE)
+      await expect(reader?.read()).rejects.toThrow('terminated')
+    },
+  )
 
   test('who may look changes nothing, and reads messages by rules only', async () => {
     found = { kind: 'in', user: 'watcher', access: access('a/b') }

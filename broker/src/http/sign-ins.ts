@@ -3,7 +3,7 @@
  * user's rights, and with the broker. Only its random token leaves the process, in a cookie that scripts cannot read.
  */
 import { randomBytes } from 'node:crypto'
-import type { Authenticated } from '../security/authenticator.ts'
+import { ANONYMOUS, type Authenticated } from '../security/authenticator.ts'
 
 export type SignedIn = Extract<Authenticated, { readonly kind: 'in' }>
 
@@ -47,7 +47,10 @@ export class SignIns {
 
   /** The user has other rights, another password, or is gone. */
   endOf(user: string): void {
-    for (const [token, { found }] of this.#kept) if (found.user === user) this.#kept.delete(token)
+    for (const [token, { found }] of this.#kept) {
+      const isMeant = found.user === user || (user === ANONYMOUS && found.isUnproved === true)
+      if (isMeant) this.#kept.delete(token)
+    }
   }
 }
 

@@ -6,7 +6,7 @@ import { pageOf as pageOfNames } from '../core/named-page.ts'
 import type { KnownResource } from '../core/ports/resources.ts'
 import { type Asked, described, paged, pageOf } from './described.ts'
 import { type EventStreams, frameOf } from './event-stream.ts'
-import { actorOf, requireReader, visitorOf } from './gate.ts'
+import { actorOf, mayRead, requireReader, visitorOf } from './gate.ts'
 import { LiveMessages } from './live-messages.ts'
 import type { ConsolePort } from './ports.ts'
 import { ProblemError } from './problem.ts'
@@ -214,7 +214,8 @@ function registerLive(app: FastifyInstance, port: ConsolePort, streams: EventStr
         end()
         live.stop()
       }
-      const stream = streams.open({ request, reply, user: visitorOf(request).user, ended })
+      const isAllowed = () => mayRead(request, filter)
+      const stream = streams.open({ request, reply, isAllowed, ended })
     },
   )
 }
