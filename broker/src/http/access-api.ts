@@ -11,7 +11,7 @@ import { pageOf as pageOfNames } from '../core/named-page.ts'
 import type { KnownResource } from '../core/ports/resources.ts'
 import { hashPassword } from '../security/password-hash.ts'
 import { scramVerifiers } from '../security/scram.ts'
-import { type Asked, described, paged, pageOf, require } from './described.ts'
+import { type Asked, described, paged, pageOf, require, requireFilter } from './described.ts'
 import { actorOf, visitorOf } from './gate.ts'
 import type { ConsolePort, ResourceChange } from './ports.ts'
 import { ProblemError } from './problem.ts'
@@ -129,6 +129,8 @@ function registerRules(app: FastifyInstance, { resources, change, record }: Cons
     described({ tag, summary: 'Allows or denies a user something', more: { body } }),
     async (request, reply) => {
       const { user, action, pattern, allow } = request.body
+      // A rule that denies by a misspelt filter would deny nothing.
+      requireFilter(pattern)
       const rule = { user, action: action as PermissionAction, pattern, allow }
       const { tenant = '' } = JSON.parse(resources.get('user', '', user)?.value ?? '{}')
       const added = { kind: 'permission', tenant, name: permissionName(rule), value: rule } as const

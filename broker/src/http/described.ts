@@ -53,3 +53,11 @@ export async function shown<T>(page: Promise<Listed<T>>) {
 export function require(existed: boolean, detail: string): void {
   if (!existed) throw new ProblemError('not-found', detail)
 }
+
+/** Levels, of which `+` is any one and `#`, at the end, all that follow. */
+const FILTER = /^(#|([^+#\0/]*|\+)(\/([^+#\0/]*|\+))*(\/#)?)$/
+
+/** Throws ProblemError. */
+export function requireFilter(filter: string): void {
+  if (!FILTER.test(filter)) throw new ProblemError('bad-request', `${filter} is no filter`)
+}

@@ -43,7 +43,12 @@ export function registerGroups(app: FastifyInstance, { groups, record }: Console
     additionalProperties: false,
     properties: {
       to: { type: 'string', enum: ['earliest', 'latest', 'time'] },
-      timeMs: { type: 'integer', minimum: 0, description: 'With time: records of then or later' },
+      timeMs: {
+        type: 'integer',
+        minimum: 0,
+        maximum: Number.MAX_SAFE_INTEGER,
+        description: 'With time: records of then or later',
+      },
       topic: { type: 'string', description: 'Absent: all that it reads' },
       isPreview: { type: 'boolean', default: true, description: 'Nothing is changed' },
     },

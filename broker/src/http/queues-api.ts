@@ -158,6 +158,7 @@ function registerRedrives(app: FastifyInstance, { calls, record }: ConsolePort):
     async (request, reply) => {
       const { name, task } = request.params
       await calls.cancelRedrive({ tenant: TENANT, name, task }, actorOf(request))
+      record(name, `${visitorOf(request).user} stopped moving the messages of ${name}`)
       return reply.code(204).send()
     },
   )

@@ -69,7 +69,10 @@ function consolePort(): typeof port {
   const none = () => Promise.reject(new BrokerError('UNAVAILABLE', 'not in this test'))
   return {
     node: 'b1',
-    calls: new Proxy({}, { get: () => none }) as ConsolePort['calls'],
+    calls: new Proxy(
+      {},
+      { get: (own, name) => Reflect.get(own, name) ?? none },
+    ) as ConsolePort['calls'],
     groups: { list: empty, describe: none, seek: none, findOffset: none },
     resources: { get: () => undefined, list: () => [] },
     flags: {},
@@ -352,11 +355,27 @@ describe('the console', () => {
       },
       { address: 'a/b', payload: Buffer.from([0xff]), qos: 0, retain: true, headers: [] },
     ])
-    for (const address of ['a/#', '+/b', '$SYS/x', '']) {
+    for (const address of ['a/#', '+/b', '$SYS/x', '', 'é'.repeat(40_000)]) {
       const refused = await send('POST', 'messages', { body: { address, payload: '' } })
       expect(refused.statusCode, address).toBe(400)
     }
     expect(published.length).toBe(2)
+  })
+
+  test('a rule needs a filter, and a group a time that there can be', async () => {
+    const rule = { user: 'ann', action: 'subscribe', allow: false }
+    const add = (pattern: string) => send('POST', 'rules', { body: { ...rule, pattern } })
+    expect((await add('secret#')).statusCode).toBe(400)
+    expect((await add('secret/%u/#')).statusCode).toBe(204)
+    const body = { to: 'time', timeMs: 1e30 }
+    expect((await send('POST', 'groups/g/offsets', { body })).statusCode).toBe(400)
+  })
+
+  test('a redrive that is stopped is told by the events', async () => {
+    const cancelRedrive = () => Promise.resolve({})
+    Object.defineProperty(port.calls, 'cancelRedrive', { value: cancelRedrive, writable: true })
+    expect((await send('DELETE', 'queues/dead/redrives/7')).statusCode).toBe(204)
+    expect(recorded).toEqual(['anonymous stopped moving the messages of dead'])
   })
 
   test('settings say where they come from, and bad values are refused', async () => {

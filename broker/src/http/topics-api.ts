@@ -4,7 +4,7 @@ import { type admin, refusalOfTopic, topicValue } from '@robust/proto'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { pageOf as pageOfNames } from '../core/named-page.ts'
 import type { KnownResource } from '../core/ports/resources.ts'
-import { type Asked, described, paged, pageOf } from './described.ts'
+import { type Asked, described, paged, pageOf, requireFilter } from './described.ts'
 import { type EventStreams, frameOf } from './event-stream.ts'
 import { actorOf, mayRead, requireReader, visitorOf } from './gate.ts'
 import { LiveMessages } from './live-messages.ts'
@@ -16,11 +16,10 @@ import { base64, shownHeaders } from './shown-message.ts'
 const TENANT = 'default'
 /** The largest message that the cluster keeps, in base64 within JSON. */
 const BODY_BYTES_MAX = 12 * 1024 * 1024
+const ADDRESS_BYTES_MAX = 65_535
 /** Partitions whose newest records are looked at together; of more, one has to be chosen. */
 const PARTITIONS_MAX = 32
 const COUNT_MS = 1_000
-/** Levels, of which `+` is any one and `#`, at the end, all that follow. */
-const FILTER = /^(#|([^+#\0/]*|\+)(\/([^+#\0/]*|\+))*(\/#)?)$/
 
 export function registerTopics(
   app: FastifyInstance,
@@ -206,7 +205,7 @@ function registerLive(app: FastifyInstance, port: ConsolePort, streams: EventStr
     { schema: { tags: ['messages'], summary, querystring } },
     (request, reply) => {
       const { filter } = request.query
-      if (!FILTER.test(filter)) throw new ProblemError('bad-request', `${filter} is no filter`)
+      requireFilter(filter)
       requireReader(request, filter)
       const live = new LiveMessages((event, data) => stream.send(frameOf(event, data)), port)
       const end = port.listen(filter, (message) => live.take(message))
@@ -237,7 +236,7 @@ function registerPublishing(app: FastifyInstance, port: ConsolePort): void {
     required: ['address', 'payload'],
     additionalProperties: false,
     properties: {
-      address: { type: 'string', minLength: 1, maxLength: 65_535 },
+      address: { type: 'string', minLength: 1, maxLength: ADDRESS_BYTES_MAX },
       payload: { type: 'string' },
       encoding: { type: 'string', enum: ['text', 'base64'], default: 'text' },
       qos: { type: 'integer', enum: [0, 1], default: 1 },
@@ -253,6 +252,10 @@ function registerPublishing(app: FastifyInstance, port: ConsolePort): void {
       const { address, payload, encoding, qos, retain, headers } = request.body
       if (/[#+\0]/.test(address) || address.startsWith('$')) {
         throw new ProblemError('bad-request', `nothing can be published to ${address}`)
+      }
+      // The schema counts characters. No subscriber of MQTT could be sent a longer one.
+      if (Buffer.byteLength(address) > ADDRESS_BYTES_MAX) {
+        throw new ProblemError('bad-request', `an address has up to ${ADDRESS_BYTES_MAX} bytes`)
       }
       await port.publish({
         address,
