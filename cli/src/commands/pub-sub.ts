@@ -2,12 +2,14 @@
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { requireLeader } from '../cluster/leader.ts'
 import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
-import { CliError, usageError } from '../errors.ts'
+import { CliError, type ErrorId, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import type { Connect, Incoming, MessageClient, Server } from '../messages/client.ts'
+import type { ClientOptions, Connect, Incoming, MessageClient, Server } from '../messages/client.ts'
+import { patiently } from '../patience.ts'
 import { readSecret } from '../secret-input.ts'
 import { requireTracing } from './trace.ts'
 
@@ -28,6 +30,8 @@ export interface PubOptions extends MessageOptions {
 export interface SubOptions extends MessageOptions {
   readonly count?: number
 }
+
+const AGAIN_MS = 500
 
 const CLIENTS = {
   mqtt: async () => (await import('../messages/mqtt.ts')).connectMqtt,
@@ -55,7 +59,11 @@ export async function publish(
   const client = await connect(context, options)
   let sent = 0
   const send = async (line: string): Promise<void> => {
-    await client.publish({ address, payload: Buffer.from(line), retain, headers })
+    await client
+      .publish({ address, payload: Buffer.from(line), retain, headers })
+      .catch((cause: unknown) => {
+        throw failed('REFUSED', `a message to ${address} was not acknowledged`, cause)
+      })
     sent++
   }
   try {
@@ -74,7 +82,7 @@ export async function publish(
   return exitCodes.ok
 }
 
-/** Ends by a signal, or after `count` messages. */
+/** Ends by a signal, or after `count` messages. It goes on at another broker when its own one is lost. */
 export async function subscribe(
   context: Context,
   filter: string,
@@ -82,7 +90,7 @@ export async function subscribe(
 ): Promise<number> {
   const { output, format, signal } = context
   const { count = Number.POSITIVE_INFINITY } = options
-  const client = await connect(context, options)
+  const credentials = await credentialsOf(options)
   const enough = new AbortController()
   let taken = 0
   const take = (message: Incoming): void => {
@@ -92,32 +100,68 @@ export async function subscribe(
     if (taken >= count) enough.abort()
   }
   const end = AbortSignal.any([signal, enough.signal])
-  try {
-    await client.subscribe(filter, take)
-    output.progress(`listening to ${filter} by ${options.as}; Ctrl-C ends`)
-    if (!end.aborted) await once(end, 'abort')
-  } finally {
-    await client.close()
+  let hasListened = false
+  /** Resolves at the end, or when the broker is lost. */
+  const listen = async (): Promise<void> => {
+    const lost = new AbortController()
+    const client = await open(context, options, { credentials, onLost: (why) => lost.abort(why) })
+    try {
+      await client.subscribe(filter, take).catch((cause: unknown) => {
+        throw failed(hasListened ? 'UNREACHABLE' : 'REFUSED', `cannot listen to ${filter}`, cause)
+      })
+      hasListened = true
+      output.progress(`listening to ${filter} by ${options.as}; Ctrl-C ends`)
+      const over = AbortSignal.any([end, lost.signal])
+      if (!over.aborted) await once(over, 'abort')
+      if (!end.aborted) output.warn(`${reasonOf(lost.signal.reason)}; messages may be missed`)
+    } finally {
+      await client.close()
+    }
+  }
+  await listen()
+  while (!end.aborted) {
+    await sleep(AGAIN_MS, undefined, { signal: end }).catch(() => undefined)
+    await patiently({ output, signal: end }, listen)
   }
   return exitCodes.ok
 }
 
 /** Throws UNREACHABLE when nobody lets the client in. */
 export async function connect(context: Context, options: MessageOptions): Promise<MessageClient> {
+  const credentials = await credentialsOf(options)
+  return open(context, options, { credentials, onLost: () => undefined })
+}
+
+async function credentialsOf({ user, passwordFile }: MessageOptions) {
+  return user === undefined ? undefined : { user, password: await readSecret(passwordFile) }
+}
+
+async function open(
+  context: Context,
+  options: MessageOptions,
+  more: Omit<ClientOptions, 'servers'>,
+): Promise<MessageClient> {
   const { as, user } = options
   const servers = await serversOf(addressesOf(context, options), as)
-  const password = user === undefined ? '' : await readSecret(options.passwordFile)
-  const credentials = user === undefined ? undefined : { user, password }
-  const open: Connect = await CLIENTS[as]()
-  return open({ servers, credentials }).catch((cause: unknown) => {
+  const start: Connect = await CLIENTS[as]()
+  return start({ servers, ...more }).catch((cause: unknown) => {
     const where = servers.map(({ host, port }) => `${host}:${port}`).join(', ')
     throw new CliError('UNREACHABLE', {
       message: `no broker lets this client in by ${as} at ${where}`,
-      cause: cause instanceof Error ? cause.message : String(cause),
+      cause: reasonOf(cause),
       hint: user === undefined ? 'with users: --user NAME' : 'robust user list',
       exit: exitCodes.unreachable,
     })
   })
+}
+
+/** Errors of a client library are the broker's no, or its absence; they are no fault of this program. */
+function failed(id: ErrorId, message: string, cause: unknown): CliError {
+  return new CliError(id, { message, cause: reasonOf(cause), exit: exitCodes.failed })
+}
+
+function reasonOf(cause: unknown): string {
+  return cause instanceof Error ? cause.message : String(cause)
 }
 
 /** Throws UNREACHABLE when no broker speaks the protocol, and like requireLeader. */

@@ -5,6 +5,7 @@ import { askAny } from '../administration-client.ts'
 import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { exitCodes } from '../exit-codes.ts'
+import { patiently } from '../patience.ts'
 import { existingTopic, readTopic } from '../topics-client.ts'
 
 export interface ReadOptions {
@@ -61,21 +62,24 @@ export async function topicRead(
 
 /** Shows the newest records, then each as it comes; with `--from` all from there on. */
 async function follow(
-  { output, format, signal }: Context,
+  context: Context,
   addresses: readonly string[],
   wanted: readonly Wanted[],
 ): Promise<number> {
+  const { output, format, signal } = context
+  const read = (some: readonly Wanted[]) => patiently(context, () => readAll(addresses, some))
   const isFromStart = wanted.some(({ fromOffset }) => fromOffset > 0)
-  const ends = isFromStart ? [] : await readAll(addresses, wanted.map(onlyOffsets))
+  const ends = isFromStart ? [] : await read(wanted.map(onlyOffsets))
   const each = Math.ceil(NEWEST / wanted.length)
   let next = wanted.map((one, at) => {
-    const { startOffset = 0, endOffset = 0 } = ends[at] ?? {}
+    const { startOffset = 0, endOffset = 0 } = ends?.[at] ?? {}
     const fromOffset = isFromStart ? one.fromOffset : Math.max(startOffset, endOffset - each)
     return { ...one, fromOffset }
   })
   output.progress('waiting for records; Ctrl-C ends')
   while (!signal.aborted) {
-    const found = await readAll(addresses, next)
+    const found = await read(next)
+    if (found === undefined) break
     for (const record of inOrder(found)) {
       output.print(format === 'json' ? JSON.stringify(record) : lineOf(record))
     }

@@ -1,4 +1,6 @@
 /** One message in and out, by whichever protocol: what `robust pub` and `robust sub` need of a client library. */
+import { once } from 'node:events'
+import { connect } from 'node:net'
 
 export interface Server {
   readonly host: string
@@ -15,6 +17,8 @@ export interface ClientOptions {
   readonly servers: readonly Server[]
   /** Undefined: none are needed. */
   readonly credentials: Credentials | undefined
+  /** Told when nothing will be taken any more. Libraries that connect again by themselves never tell. */
+  readonly onLost: (cause: unknown) => void
 }
 
 export interface Outgoing {
@@ -40,6 +44,25 @@ export interface MessageClient {
 
 /** Rejects when no broker lets it in. */
 export type Connect = (options: ClientOptions) => Promise<MessageClient>
+
+const CONNECT_MS = 5_000
+
+/** For libraries that take one address: the cluster lists a dead broker until its time-out. Rejects when none listens. */
+export async function firstListening(servers: readonly Server[]): Promise<Server> {
+  let failure: unknown
+  for (const server of servers) {
+    const socket = connect(server.port, server.host)
+    try {
+      await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_MS) })
+      return server
+    } catch (error) {
+      failure = error
+    } finally {
+      socket.destroy()
+    }
+  }
+  throw failure
+}
 
 /** Kafka and AMQP separate levels by dots. */
 export function dotted(address: string): string {

@@ -1,12 +1,16 @@
 /** MQTT 5.0, with QoS 1. */
 import mqtt, { type IPublishPacket } from 'mqtt'
-import { type ClientOptions, type MessageClient, textHeaders } from './client.ts'
+import { type ClientOptions, firstListening, type MessageClient, textHeaders } from './client.ts'
 
 const CONNECT_MS = 5_000
 
-export async function connectMqtt({ servers, credentials }: ClientOptions): Promise<MessageClient> {
+export async function connectMqtt(options: ClientOptions): Promise<MessageClient> {
+  const { servers, credentials, onLost } = options
+  const { host, port } = await firstListening(servers)
   const client = await mqtt.connectAsync({
-    servers: servers.map(({ host, port }) => ({ host, port, protocol: 'mqtt' as const })),
+    host,
+    port,
+    protocol: 'mqtt',
     protocolVersion: 5,
     connectTimeout: CONNECT_MS,
     reconnectPeriod: 0,
@@ -16,7 +20,9 @@ export async function connectMqtt({ servers, credentials }: ClientOptions): Prom
   const lost = new Promise<never>((_resolve, reject) => {
     client.once('close', () => reject(new Error('the broker has closed the connection')))
   })
-  lost.catch(() => undefined)
+  lost.catch(onLost)
+  // A reset is followed by `close`.
+  client.on('error', () => undefined)
   return {
     publish: async ({ address, payload, retain, headers }) => {
       // The library makes a bad packet of no properties at all.
@@ -29,8 +35,8 @@ export async function connectMqtt({ servers, credentials }: ClientOptions): Prom
       client.on('message', (address, payload, { properties }: IPublishPacket) =>
         take({ address, payload, headers: textHeaders(properties?.userProperties ?? {}) }),
       )
-      await client.subscribeAsync(filter, { qos: 1 })
+      await Promise.race([client.subscribeAsync(filter, { qos: 1 }), lost])
     },
-    close: () => client.endAsync(),
+    close: () => client.endAsync(!client.connected),
   }
 }

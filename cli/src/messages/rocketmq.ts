@@ -11,7 +11,13 @@ import {
   SendMessageRequest,
   type Status,
 } from '@robust/proto/rocketmq'
-import type { ClientOptions, Credentials, Incoming, MessageClient } from './client.ts'
+import {
+  type ClientOptions,
+  type Credentials,
+  firstListening,
+  type Incoming,
+  type MessageClient,
+} from './client.ts'
 
 const BATCH = 32
 const POLL_SECONDS = 5
@@ -25,7 +31,7 @@ type Unary<Asked, Told> = (
 
 /** `credentials`: an access key and its secret. */
 export async function connectRocketMq(options: ClientOptions): Promise<MessageClient> {
-  const [{ host, port } = { host: '', port: 0 }] = options.servers
+  const { host, port } = await firstListening(options.servers)
   const client = new MessagingServiceClient(`${host}:${port}`, channelCredentials.createInsecure())
   const clientId = `robust-${randomUUID()}`
   const polls = new Set<{ cancel(): void }>()
@@ -92,7 +98,7 @@ export async function connectRocketMq(options: ClientOptions): Promise<MessageCl
     },
     subscribe: async (name, take) => {
       await find(name)
-      receive(name, take).catch(() => undefined)
+      receive(name, take).catch(options.onLost)
     },
     close: async () => {
       isClosed = true

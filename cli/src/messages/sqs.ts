@@ -6,13 +6,14 @@ import {
   SendMessageCommand,
   SQSClient,
 } from '@aws-sdk/client-sqs'
-import type { ClientOptions, Incoming, MessageClient } from './client.ts'
+import { type ClientOptions, firstListening, type Incoming, type MessageClient } from './client.ts'
 
 const WAIT_SECONDS = 5
 
 /** `credentials`: an access key and its secret. */
-export async function connectSqs({ servers, credentials }: ClientOptions): Promise<MessageClient> {
-  const [{ host, port } = { host: '', port: 0 }] = servers
+export async function connectSqs(options: ClientOptions): Promise<MessageClient> {
+  const { servers, credentials, onLost } = options
+  const { host, port } = await firstListening(servers)
   const { user: accessKeyId, password: secretAccessKey } = credentials ?? {
     user: 'x',
     password: 'x',
@@ -68,7 +69,7 @@ export async function connectSqs({ servers, credentials }: ClientOptions): Promi
     },
     subscribe: async (name, take) => {
       await queue(name)
-      receive(name, take).catch(() => undefined)
+      receive(name, take).catch(onLost)
     },
     close: async () => {
       end.abort()
