@@ -38,8 +38,8 @@ function subscribe(...args: string[]): readonly string[] {
 }
 
 test.each([
-  ['mqtt', 'a/mqtt', 'amqp'],
-  ['amqp', 'a/amqp', 'mqtt'],
+  ['mqtt', 'v1.2/mqtt', 'amqp'],
+  ['amqp', 'v1.2/amqp', 'mqtt'],
   ['kafka', 'a/kafka', 'kafka'],
   ['rocketmq', 'visits', 'rocketmq'],
   ['mqtt', 'visits', 'rocketmq'],

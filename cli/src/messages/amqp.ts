@@ -1,6 +1,6 @@
 /** AMQP 0-9-1, by the exchange amq.topic, which is the address space of all protocols. */
 import { Connection } from 'rabbitmq-client'
-import { type ClientOptions, dotted, type MessageClient, textHeaders } from './client.ts'
+import { type ClientOptions, type MessageClient, textHeaders } from './client.ts'
 
 const EXCHANGE = 'amq.topic'
 const CONNECT_MS = 5_000
@@ -18,18 +18,18 @@ export async function connectAmqp({ servers, credentials }: ClientOptions): Prom
   await connection.onConnect(CONNECT_MS)
   return {
     publish: async ({ address, payload, headers }) => {
-      await publisher.send({ exchange: EXCHANGE, routingKey: dotted(address), headers }, payload)
+      await publisher.send({ exchange: EXCHANGE, routingKey: swapped(address), headers }, payload)
     },
     subscribe: (filter, take) =>
       new Promise((resolve, reject) => {
-        const routingKey = dotted(filter).replaceAll('+', '*')
+        const routingKey = swapped(filter).replaceAll('+', '*')
         const queue = { queue: '', queueOptions: { exclusive: true } }
         const bound = { ...queue, queueBindings: [{ exchange: EXCHANGE, routingKey }] }
         const consumer = connection.createConsumer(
           bound,
           ({ routingKey: key, body, headers = {} }) => {
             const payload = Buffer.isBuffer(body) ? body : Buffer.from(textOf(body))
-            take({ address: key.replaceAll('.', '/'), payload, headers: textHeaders(headers) })
+            take({ address: swapped(key), payload, headers: textHeaders(headers) })
           },
         )
         consumers.push(consumer)
@@ -42,6 +42,11 @@ export async function connectAmqp({ servers, credentials }: ClientOptions): Prom
       await connection.close()
     },
   }
+}
+
+/** A routing key is the address with dots and slashes swapped, and so is the way back. */
+function swapped(name: string): string {
+  return name.replaceAll(/[./]/g, (sign) => (sign === '.' ? '/' : '.'))
 }
 
 /** The library has read what says that it is text or JSON. */

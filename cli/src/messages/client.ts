@@ -64,7 +64,7 @@ export async function firstListening(servers: readonly Server[]): Promise<Server
   throw failure
 }
 
-/** Kafka and AMQP separate levels by dots. */
+/** Kafka's clients can make no topic with a slash in its name. */
 export function dotted(address: string): string {
   return address.replaceAll('/', '.')
 }
