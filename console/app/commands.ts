@@ -17,22 +17,34 @@ export function quoted(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 }
 
+/** Kafka's clients can make topics of these names only, and a topic's name is its address. */
+const KAFKA_NAME = /^[\w.-]{1,249}$/
+const SQS_NAME = /^([\w-]{1,80}|[\w-]{1,75}\.fifo)$/
+
+/** A routing key is the address with dots and slashes swapped. */
+function routingKey(address: string): string {
+  return address.replaceAll(/[./]/g, (sign) => (sign === '.' ? '/' : '.'))
+}
+
 export function publishCommands(
   { address, payload, retain }: Publishing,
   endpoints: readonly Endpoint[],
 ): readonly Command[] {
   const text = quoted(payload)
-  const dotted = quoted(address.replaceAll('/', '.'))
+  const key = quoted(routingKey(address))
+  const kafka = KAFKA_NAME.test(address) ? at(endpoints, 'kafka') : undefined
   return [
     command('MQTT', at(endpoints, 'mqtt'), ({ host, port }) => {
       const more = retain ? ' -r' : ''
       return `mosquitto_pub -h ${host} -p ${port} -q 1${more} -t ${quoted(address)} -m ${text}`
     }),
-    command('Kafka', at(endpoints, 'kafka'), ({ host, port }) => {
-      return `printf %s ${text} | kcat -b ${host}:${port} -P -t ${dotted}`
+    command('Kafka', kafka, ({ host, port }) => {
+      // Each line would be a message of its own.
+      const more = payload.includes('\n') ? " -D '\\x1e'" : ''
+      return `printf %s ${text} | kcat -b ${host}:${port} -P${more} -t ${address}`
     }),
     command('AMQP', at(endpoints, 'amqp'), ({ host, port }) => {
-      return `amqp-publish -u amqp://${host}:${port} -e amq.topic -r ${dotted} -b ${text}`
+      return `amqp-publish -u amqp://${host}:${port} -e amq.topic -r ${key} -b ${text}`
     }),
     command('HTTP', at(endpoints, 'http'), ({ host, port }) => {
       const body = quoted(JSON.stringify({ address, payload, retain }))
@@ -42,7 +54,7 @@ export function publishCommands(
 }
 
 export function followCommands(filter: string, endpoints: readonly Endpoint[]): readonly Command[] {
-  const binding = quoted(filter.replaceAll('/', '.').replaceAll('+', '*'))
+  const binding = quoted(routingKey(filter).replaceAll('+', '*'))
   return [
     command('MQTT', at(endpoints, 'mqtt'), ({ host, port }) => {
       return `mosquitto_sub -h ${host} -p ${port} -v -t ${quoted(filter)}`
@@ -57,11 +69,10 @@ export function followCommands(filter: string, endpoints: readonly Endpoint[]): 
 }
 
 export function topicCommands(name: string, endpoints: readonly Endpoint[]): readonly Command[] {
-  const dotted = quoted(name.replaceAll('/', '.'))
   return [
     [{ title: 'robust', text: `robust topic read ${quoted(name)}` }],
     command('Kafka', at(endpoints, 'kafka'), ({ host, port }) => {
-      return `kcat -b ${host}:${port} -C -t ${dotted} -e`
+      return `kcat -b ${host}:${port} -C -t ${quoted(name)} -e`
     }),
   ].flat()
 }
@@ -72,7 +83,7 @@ export function queueCommands(name: string, endpoints: readonly Endpoint[]): rea
     command('AMQP', at(endpoints, 'amqp'), ({ host, port }) => {
       return `amqp-get -u amqp://${host}:${port} -q ${quoted(name)}`
     }),
-    command('SQS', at(endpoints, 'sqs'), ({ host, port }) => {
+    command('SQS', SQS_NAME.test(name) ? at(endpoints, 'sqs') : undefined, ({ host, port }) => {
       const url = `http://${host}:${port}/000000000000/${encodeURIComponent(name)}`
       return `curl '${url}?Action=ReceiveMessage'`
     }),

@@ -55,7 +55,7 @@ export function hueOf(name: string): number {
   return HUES[at % HUES.length] ?? 0
 }
 
-const PROTOCOLS = ['mqtt', 'kafka', 'amqp', 'sqs']
+const PROTOCOLS = ['mqtt', 'kafka', 'amqp', 'sqs', 'rocketmq', 'amqp10']
 
 export function hueOfProtocol(name: string): number {
   const at = PROTOCOLS.indexOf(name)
@@ -66,6 +66,7 @@ const TITLES: Readonly<Record<string, string>> = {
   mqtt: 'MQTT',
   kafka: 'Kafka',
   amqp: 'AMQP',
+  amqp10: 'AMQP 1.0',
   sqs: 'SQS',
   rocketmq: 'RocketMQ',
 }

@@ -155,6 +155,30 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     expect(troubles).toEqual([])
   })
 
+  test('a filter that the broker refuses is answered with the reason', async () => {
+    const { page } = await open('/messages?filter=a%23')
+    await page.getByText('a# is no filter').waitFor()
+    await page.getByLabel('Address or filter').fill('a/#')
+    await page.getByRole('button', { name: 'Follow', exact: true }).click()
+    await page.getByText('Listening to a/#').waitFor()
+  })
+
+  test('the preview of a group is taken away when another time is typed', async () => {
+    const { page } = await open('/')
+    const group = { name: 'g', type: 'classic', state: 'Empty', members: 0 }
+    const json = { ...group, consumers: [], offsets: [], lags: [] }
+    await page.route('**/api/v1/groups/g', (route) => route.fulfill({ json }))
+    await page.route('**/offsets', (route) => route.fulfill({ json: { items: [] } }))
+    await page.goto('/groups/g')
+    await page.getByLabel('Place').selectOption('time')
+    const time = page.getByLabel('Time', { exact: true })
+    await time.fill('2030-01-01T10:00')
+    await page.getByRole('button', { name: 'Show what would change' }).click()
+    await page.getByRole('button', { name: 'Change it' }).waitFor()
+    await time.fill('2020-01-01T10:00')
+    await page.getByRole('button', { name: 'Change it' }).waitFor({ state: 'detached' })
+  })
+
   test('keys lead to pages and to what is looked for', async () => {
     const { page } = await open('/')
     await page.getByRole('heading', { name: 'Overview' }).waitFor()

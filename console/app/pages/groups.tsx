@@ -202,7 +202,10 @@ function Seek({ name, group, changed }: SeekProps) {
               type="datetime-local"
               required
               value={time}
-              onInput={(event) => setTime(event.currentTarget.value)}
+              onInput={(event) => {
+                setTime(event.currentTarget.value)
+                setPreview(undefined)
+              }}
             />
           </label>
         )}

@@ -9,7 +9,7 @@ import { act } from '../parts/notice.tsx'
 import { BrokerName, Card, Commands, Fact, Facts, Head, TryIt } from '../parts/pieces.tsx'
 import { usePaged, usePolled } from '../parts/polled.ts'
 import { List, Table } from '../parts/table.tsx'
-import { ask, named, query, visitor } from '../request.ts'
+import { ask, named, query, RequestError, visitor } from '../request.ts'
 import { duration, plural, whole } from '../words.ts'
 import { Retained } from './retained.tsx'
 
@@ -39,12 +39,13 @@ export function MessagesPage() {
 }
 
 const KEPT = 200
+const AGAIN_MS = 2_000
 
 function Live() {
   const { query: asked, route } = useLocation()
   const filter = asked['filter'] ?? '#'
   const [typed, setTyped] = useState(filter)
-  const { messages, passed, isOpen } = useLive(filter)
+  const { messages, passed, isOpen, problem } = useLive(filter)
   const submit = (event: Event): void => {
     event.preventDefault()
     route(`/messages${query({ filter: typed })}`)
@@ -61,9 +62,9 @@ function Live() {
           />
           <button type="submit">Follow</button>
         </form>
-        {messages.length > 0 ? (
-          <Messages label="Messages, the newest first" messages={messages} />
-        ) : (
+        {problem !== undefined && <p class="problem">{problem}</p>}
+        {messages.length > 0 && <Messages label="Messages, the newest first" messages={messages} />}
+        {messages.length === 0 && problem === undefined && (
           <p class="empty">
             {isOpen
               ? `Listening to ${filter}. Publish something, from here or from any client.`
@@ -77,16 +78,32 @@ function Live() {
   )
 }
 
+let ids = 0
+
 function useLive(filter: string) {
   const [state, setState] = useState<{
     messages: readonly Listed[]
     passed: number
     isOpen: boolean
   }>()
+  const [problem, setProblem] = useState<string>()
+  const [turn, setTurn] = useState(0)
+  useEffect(() => setState(undefined), [filter])
   useEffect(() => {
-    setState(undefined)
-    let id = 0
-    const stream = new EventSource(`/api/v1/messages/live${query({ filter })}`)
+    setProblem(undefined)
+    const end = new AbortController()
+    const path = `messages/live${query({ filter })}`
+    const stream = new EventSource(`/api/v1/${path}`)
+    // The browser gives up when the broker says no, and does not tell why.
+    stream.addEventListener('error', async () => {
+      if (stream.readyState !== EventSource.CLOSED) return
+      const signal = AbortSignal.any([end.signal, AbortSignal.timeout(AGAIN_MS)])
+      const error = await ask(path, { signal }).catch((thrown: unknown) => thrown)
+      if (end.signal.aborted) return
+      if (error instanceof RequestError) setProblem(error.message)
+      const isFinal = error instanceof RequestError && [400, 401, 403].includes(error.status)
+      if (!isFinal) setTimeout(() => end.signal.aborted || setTurn(turn + 1), AGAIN_MS)
+    })
     stream.addEventListener('open', () =>
       setState((known) => ({ messages: [], passed: 0, ...known, isOpen: true })),
     )
@@ -95,16 +112,19 @@ function useLive(filter: string) {
         passed: number
         messages: ShownMessage[]
       }
-      const fresh = data.messages.map((message) => ({ ...message, id: id++ })).reverse()
+      const fresh = data.messages.map((message) => ({ ...message, id: ids++ })).reverse()
       setState((known) => ({
         messages: [...fresh, ...(known?.messages ?? [])].slice(0, KEPT),
         passed: (known?.passed ?? 0) + data.passed,
         isOpen: true,
       }))
     })
-    return () => stream.close()
-  }, [filter])
-  return state ?? { messages: [], passed: 0, isOpen: false }
+    return () => {
+      end.abort()
+      stream.close()
+    }
+  }, [filter, turn])
+  return { messages: [], passed: 0, isOpen: false, ...state, problem }
 }
 
 function Publish({ address: first }: { readonly address: string }) {
