@@ -1,3 +1,4 @@
+/** The HTTP server against stand-ins for the broker. It is one idea: every test meets the same app through the same gate. */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { Validator } from '@seriousme/openapi-schema-validator'
