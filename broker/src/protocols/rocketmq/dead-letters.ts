@@ -2,14 +2,15 @@
 import type { Services } from './call.ts'
 import { appendError } from './errors.ts'
 import { TOPIC_CONFIG } from './limits.ts'
-import { type MessageContent, withProperties } from './mapping.ts'
+import { type MessageContent, toRecord, withProperties } from './mapping.ts'
 import { deadLetterTopicOf } from './names.ts'
 import { PROPERTY } from './packets.ts'
+import { faultIn } from './publish.ts'
 import { sentOf } from './shards/partitions.ts'
 
 /** Durable when it resolves. Rejects with BrokerError and RocketMqError. */
 export async function bury(
-  { topics, calls }: Pick<Services, 'topics' | 'calls'>,
+  { topics, calls, clock, keepLater }: Pick<Services, 'topics' | 'calls' | 'clock' | 'keepLater'>,
   group: string,
   letters: readonly MessageContent[],
 ): Promise<void> {
@@ -18,10 +19,16 @@ export async function bury(
     await topics.create({ name, partitions: 1, config: TOPIC_CONFIG })
   const topic = topics.get(name)
   if (topic === undefined) throw appendError('lost')
-  const sent = letters.map((letter) => {
+  const place = { topic, partition: 0 }
+  const sent: ReturnType<typeof sentOf>[] = []
+  for (const letter of letters) {
     const properties = withProperties(letter.properties, { [PROPERTY.delayLevel]: '0' })
-    return sentOf({ ...letter, properties })
-  })
+    const content = { ...letter, properties }
+    // The letter was acknowledged once, so no limit for producers may refuse it. Records that are due meet none.
+    if (faultIn({ ...place, contents: [content] }) === undefined) sent.push(sentOf(content))
+    else await keepLater(place, toRecord(content, clock.wallMs()), clock.wallMs())
+  }
+  if (sent.length === 0) return
   const asked = { topic: topic.id, partition: 0, messages: sent.map(({ content }) => content) }
   const how = { bytes: Buffer.concat(sent.map(({ body }) => body)), isOnce: true }
   const told = await calls.ask(topics.shardOf(topic, 0), ['append', asked], how)

@@ -70,7 +70,7 @@ export function publish(services: Services, publishing: Publishing, tell: Tell):
 }
 
 /** The log would say so too late: after a message that waits was acknowledged, or after a part of a batch was stored. */
-function faultIn({ topic: { policy }, contents }: Publishing): AppendFault | undefined {
+export function faultIn({ topic: { policy }, contents }: Publishing): AppendFault | undefined {
   for (const { body, properties } of contents) {
     if (policy.compact && propertyIn(properties, PROPERTY.keys) === undefined) return 'keyless'
     if (body.length > policy.batchBytesMax) return 'too-large'

@@ -1,0 +1,47 @@
+// Places where two features meet, over real logs in virtual time: limits and dead letters, batches and delays, and so on.
+
+import { beforeEach, expect, test, vi } from 'vitest'
+import { RocketMqBench, type RocketMqClient } from '../../testing/rocketmq-fixtures.ts'
+import { joinProperties, readStored, SYS_FLAG } from './codec/stored-message.ts'
+import { bury } from './dead-letters.ts'
+import { REQUEST, RESPONSE } from './packets.ts'
+
+let bench: RocketMqBench
+let client: RocketMqClient
+
+beforeEach(async () => {
+  bench = await new RocketMqBench().start()
+  bench.topic('orders', 2)
+  client = await bench.connect()
+})
+
+async function ask(...request: Parameters<RocketMqClient['send']>) {
+  const opaque = client.send(...request)
+  for (let i = 0; i < 8; i++) await bench.logs.commit()
+  return client.answerTo(opaque)
+}
+
+async function bodiesIn(topic: string, queueId = '0'): Promise<string[]> {
+  const fields = { consumerGroup: 'r', topic, queueId, queueOffset: '0' }
+  const answer = await ask(REQUEST.pullMessage, fields)
+  return readStored(answer?.body ?? Buffer.alloc(0)).map(({ body }) => Buffer.from(body).toString())
+}
+
+test('a dead letter that its topic would refuse is kept as a retry is, and holds up no other', async () => {
+  bench.topic('%DLQ%g')
+  const large = Buffer.alloc(2 * 1024 * 1024)
+  const rest = { flag: 0, sysFlag: 0, bornMs: 1, bornHost: Buffer.alloc(8), reconsumeTimes: 0 }
+  const bodies = [Buffer.from('a'), large, Buffer.from('b')]
+  const letters = bodies.map((body) => ({ ...rest, properties: [], body }))
+  const buried = bury(bench.services, 'g', letters).catch((error: unknown) => error)
+  for (let i = 0; i < 8; i++) await bench.logs.commit()
+  expect(await buried).toBeUndefined()
+  expect(await bodiesIn('%DLQ%g')).toEqual(['a', 'b'])
+  expect(
+    bench.later.map(({ place, record, dueAtMs }) => [
+      place.topic.name,
+      record.value?.length,
+      dueAtMs,
+    ]),
+  ).toEqual([['%DLQ%g', large.length, bench.logs.clock.wallMs()]])
+})
