@@ -45,3 +45,20 @@ test('a dead letter that its topic would refuse is kept as a retry is, and holds
     ]),
   ).toEqual([['%DLQ%g', large.length, bench.logs.clock.wallMs()]])
 })
+
+test('producers are not asked about a message whose topic was deleted', async () => {
+  await ask(REQUEST.heartBeat, {}, { clientID: 'c', producerDataSet: [{ groupName: 'p' }] })
+  bench.topic('stays')
+  const half = { sysFlag: String(SYS_FLAG.prepared), properties: joinProperties([['PGROUP', 'p']]) }
+  for (const topic of ['orders', 'stays']) {
+    await ask(REQUEST.sendMessage, { ...half, topic }, Buffer.from('half'))
+  }
+  await ask(REQUEST.deleteTopicInBroker, { topic: 'orders' })
+  bench.topic('orders', 2)
+  bench.services.halves.start()
+  await bench.logs.clock.advance(8_000)
+  for (let i = 0; i < 8; i++) await bench.logs.commit()
+  bench.services.halves.stop()
+  const checks = client.received.filter(({ code }) => code === REQUEST.checkTransaction)
+  expect(checks.map(({ fields }) => fields['topic'])).toEqual(['stays'])
+})

@@ -177,7 +177,9 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
       const plan = { checks: checks + 1, checkAtMs: nowMs + CHECK_MS }
       waiting.set(id, plan)
       at.put(keyOf(id), encodeEnvelope({ ...values, ...plan }, bytes))
-      const topic = this.#options.topics.byId(values.topic)?.name ?? ''
+      const topic = this.#options.topics.byId(values.topic)?.name
+      // The topic was deleted, or is not known here yet: the message runs out of checks as if nobody had answered.
+      if (topic === undefined) continue
       const { group, partition } = values
       const content = contentOf(values.content, bytes)
       const { shard } = at
