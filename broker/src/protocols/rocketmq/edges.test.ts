@@ -62,3 +62,33 @@ test('producers are not asked about a message whose topic was deleted', async ()
   const checks = client.received.filter(({ code }) => code === REQUEST.checkTransaction)
   expect(checks.map(({ fields }) => fields['topic'])).toEqual(['stays'])
 })
+
+function sendBatch(all: readonly Readonly<Record<string, string>>[]) {
+  const parts = all.map((given, at) => {
+    const properties = Buffer.from(joinProperties(Object.entries(given)))
+    const bytes = Buffer.concat([Buffer.alloc(23), properties])
+    bytes.writeInt32BE(bytes.length, 0)
+    bytes.writeInt32BE(1, 16)
+    bytes.write(String(at), 20)
+    bytes.writeUInt16BE(properties.length, 21)
+    return bytes
+  })
+  const fields = { topic: 'orders', queueId: '0', batch: 'true' }
+  return ask(REQUEST.sendMessage, fields, Buffer.concat(parts))
+}
+
+test('a batch with a message for later is refused, and not stored in part', async () => {
+  expect((await sendBatch([{ TIMER_DELAY_MS: '500' }, {}]))?.code).toBe(RESPONSE.messageIllegal)
+  expect((await sendBatch([{}, { DELAY: '1' }]))?.code).toBe(RESPONSE.messageIllegal)
+  expect((await sendBatch([{ TIMER_DELIVER_MS: '-1' }, { DELAY: '0' }]))?.code).toBe(0)
+  expect(bench.later).toEqual([])
+  expect(await bodiesIn('orders')).toEqual(['0', '1'])
+})
+
+test('a batch of lite topics that are in several queues is refused', async () => {
+  vi.spyOn(bench.services.members, 'firstFor').mockImplementation((lite) => Number(lite))
+  const [zero, one] = [{ __LITE_TOPIC: '0' }, { __LITE_TOPIC: '1' }]
+  expect((await sendBatch([zero, one]))?.code).toBe(RESPONSE.messageIllegal)
+  expect((await sendBatch([{}, one]))?.code).toBe(0)
+  expect(await bodiesIn('orders', '1')).toEqual(['0', '1'])
+})

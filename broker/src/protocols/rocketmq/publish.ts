@@ -40,6 +40,12 @@ export function publish(services: Services, publishing: Publishing, tell: Tell):
     return
   }
   const { clock, counts, sendLatency, limits, topics } = services
+  const nowMs = clock.wallMs()
+  const isLater = ({ properties }: MessageContent) => (dueAt(properties, nowMs) ?? nowMs) > nowMs
+  if (contents.length > 1 && contents.some(isLater)) {
+    tell(new RocketMqError('messageIllegal', 'delayed messages are not supported for batching'))
+    return
+  }
   const bytes = contents.reduce((sum, { body }) => sum + body.length, 0)
   const owedMs = limits?.spend(topics.tenant, { messages: contents.length, bytes }) ?? 0
   const startedMs = clock.nowMs()
@@ -53,7 +59,6 @@ export function publish(services: Services, publishing: Publishing, tell: Tell):
     if (owedMs > 0) clock.after(owedMs, () => tell(told))
     else tell(told)
   }
-  const nowMs = clock.wallMs()
   for (const content of contents) {
     services.tracing?.active?.received(toRecord(content, nowMs), publishing.topic.name)
   }

@@ -123,9 +123,7 @@ function contentsOf(call: Call): readonly MessageContent[] {
 /** Never throws: who calls it may have nobody to tell. */
 function send(call: Call, topic: Topic, contents: readonly MessageContent[]): void {
   try {
-    const [first] = contents
-    const wanted = first && queueFor(call.services, topic, first)
-    const partition = wanted ?? partitionFor(call, topic)
+    const partition = wantedQueue(call, topic, contents) ?? partitionFor(call, topic)
     const publishing = { topic, partition, contents }
     publish(call.services, publishing, (told) => {
       if (told instanceof Error) call.fail(told)
@@ -134,6 +132,23 @@ function send(call: Call, topic: Topic, contents: readonly MessageContent[]): vo
   } catch (error) {
     call.fail(error)
   }
+}
+
+/** A message of a lite topic is found in no other queue than its own. Throws RocketMqError messageIllegal. */
+function wantedQueue(
+  { services }: Call,
+  topic: Topic,
+  contents: readonly MessageContent[],
+): number | undefined {
+  let wanted: number | undefined
+  for (const content of contents) {
+    const own = queueFor(services, topic, content)
+    wanted ??= own
+    if (own === undefined || own === wanted) continue
+    const why = 'a batch is for one queue, and its lite topics or priorities are in several'
+    throw new RocketMqError('messageIllegal', why)
+  }
+  return wanted
 }
 
 let next = 0
