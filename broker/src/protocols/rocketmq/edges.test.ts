@@ -92,3 +92,42 @@ test('a batch of lite topics that are in several queues is refused', async () =>
   expect((await sendBatch([{}, one]))?.code).toBe(0)
   expect(await bodiesIn('orders', '1')).toEqual(['0', '1'])
 })
+
+test('a topic for lite topics gets no more queues, which would hide their messages', async () => {
+  const update = async (queues: string, attributes = '') => {
+    const fields = { topic: 'orders', readQueueNums: queues, writeQueueNums: queues, attributes }
+    return (await ask(REQUEST.createTopic, fields))?.code
+  }
+  expect(await update('4', '+message.type=LITE')).toBe(0)
+  expect(await update('4', '+message.type=LITE')).toBe(0)
+  expect(await update('8')).toBe(RESPONSE.invalidParameter)
+  expect(bench.services.topics.get('orders')?.partitions).toBe(4)
+})
+
+test('a tool is not told that a topic is closed to writers or to readers', async () => {
+  const codes = []
+  for (const perm of ['2', '4', '6', '7']) {
+    codes.push((await ask(REQUEST.createTopic, { topic: 'orders', perm }))?.code)
+  }
+  expect(codes).toEqual([RESPONSE.notSupported, RESPONSE.notSupported, 0, 0])
+})
+
+test('a reset of one queue moves that queue only, to the offset that is named', async () => {
+  const queues = ['0', '1'].map((queueId) => ({ topic: 'orders', queueId }))
+  for (const queue of [...queues, ...queues])
+    await ask(REQUEST.sendMessage, queue, Buffer.from('m'))
+  const reset = async (more: Readonly<Record<string, string>>) => {
+    const fields = { group: 'g', topic: 'orders', timestamp: '-1', ...more }
+    const told: unknown[] = [(await ask(REQUEST.resetOffset, fields))?.code]
+    for (const queue of queues) {
+      const answer = await ask(REQUEST.queryConsumerOffset, { ...queue, consumerGroup: 'g' })
+      told.push(answer?.fields['offset'])
+    }
+    return told
+  }
+  expect(await reset({ queueId: '1', offset: '1' })).toEqual([0, '0', '1'])
+  expect(await reset({ queueId: '1', offset: '3' })).toEqual([RESPONSE.invalidParameter, '0', '1'])
+  expect(await reset({ queueId: '2' })).toEqual([RESPONSE.invalidParameter, '0', '1'])
+  expect(await reset({ queueId: '1', offset: '-1' })).toEqual([0, '0', '2'])
+  expect(await reset({ queueId: '-1' })).toEqual([0, '2', '2'])
+})

@@ -13,6 +13,7 @@ import {
   textField,
 } from '../call.ts'
 import { RocketMqError } from '../errors.ts'
+import { readQueue } from '../handlers/offsets.ts'
 import { knownTopic } from '../handlers/topics.ts'
 import { GROUP_CHARACTERS_MAX } from '../limits.ts'
 import { isName, retryTopicOf } from '../names.ts'
@@ -160,7 +161,23 @@ async function seek(
 
 const RESET_CLIENT = 220
 
-/** Offsets at which a time begins; -1 is the end. Members are told, since they would commit what they have read. */
+/** The offset that the tool names for its one queue, or that at which a time begins; -1 is the end. Rejects with RocketMqError. */
+async function offsetFor(call: Call, { topic, partition }: Place): Promise<number> {
+  const { calls, topics } = call.services
+  const queue = { topic: topic.id, partition }
+  const shard = topics.shardOf(topic, partition)
+  const timestamp = numberField(call, 'timestamp')
+  const named = numberField(call, 'queueId', -1) < 0 ? -1 : numberField(call, 'offset', -1)
+  if (named < 0 && timestamp >= 0) {
+    return (await calls.ask(shard, ['offsetAt', { ...queue, timestamp }])).offset
+  }
+  const { start, end } = await calls.ask(shard, ['ends', queue])
+  if (named < 0) return end
+  if (named >= start && named <= end) return named
+  throw new RocketMqError('invalidParameter', `the offset ${named} is not in [${start}-${end}]`)
+}
+
+/** In all queues, or in one. Members are told, since they would commit what they have read. */
 export async function resetOffset(call: Call): Promise<Answer> {
   const { services } = call
   const group = textField(call, 'group')
@@ -168,21 +185,18 @@ export async function resetOffset(call: Call): Promise<Answer> {
   authorize(call, 'read', textField(call, 'topic'))
   const topic = knownTopic(call, textField(call, 'topic'))
   const timestamp = numberField(call, 'timestamp')
+  const isOne = numberField(call, 'queueId', -1) >= 0
+  const places = isOne ? [readQueue(call)] : placesOf(topic)
   const offsets = await Promise.all(
-    placesOf(topic).map(async (place) => {
-      const queue = { topic: topic.id, partition: place.partition }
-      const shard = services.topics.shardOf(topic, place.partition)
-      if (timestamp < 0)
-        return { ...place, offset: (await services.calls.ask(shard, ['ends', queue])).end }
-      const { offset } = await services.calls.ask(shard, ['offsetAt', { ...queue, timestamp }])
-      return { ...place, offset }
-    }),
+    places.map(async (place) => ({ ...place, offset: await offsetFor(call, place) })),
   )
   await seek(services, group, offsets)
+  const [one] = isOne ? offsets : []
+  const to = one ? `offset ${one.offset} of queue ${one.partition}` : `time ${timestamp}`
   await services.audit?.(
     actorOf(call),
     'seek',
-    `group ${topic.tenant}/${group} in ${topic.name} to time ${timestamp}`,
+    `group ${topic.tenant}/${group} in ${topic.name} to ${to}`,
   )
   // Clients know the topic with their namespace.
   const named = textField(call, 'topic')

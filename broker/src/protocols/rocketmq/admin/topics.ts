@@ -34,6 +34,14 @@ export async function createTopic(call: Call): Promise<Answer> {
     numberField(call, name, DEFAULT_QUEUES),
   ) as [number, number]
   const type = typeIn(call.command.fields['attributes'] ?? '')
+  // An operator who is told of a success would take the topic for closed.
+  const permission = numberField(call, 'perm', 0) & (PERMISSION.read | PERMISSION.write)
+  if (permission === PERMISSION.read || permission === PERMISSION.write) {
+    throw new RocketMqError(
+      'notSupported',
+      'a topic is read and written; rights are those of users',
+    )
+  }
   await madeWith(call, textField(call, 'topic'), { queues: Math.max(read, write), type })
   return DONE
 }
@@ -67,6 +75,10 @@ async function madeWith(
     throw new RocketMqError('invalidParameter', `a topic has 1 to ${QUEUES_MAX} queues`)
   }
   const topic = await ensuredTopic(call, name, queues)
+  if (topic.partitions < queues && typeOf(call.services, topic) === 'LITE') {
+    const why = 'a topic for lite topics keeps its number of queues: their messages are found by it'
+    throw new RocketMqError('invalidParameter', why)
+  }
   const isSame = type === undefined || type === typeOf(call.services, topic)
   if (topic.partitions >= queues && isSame) return
   await call.services.topics.alter(
