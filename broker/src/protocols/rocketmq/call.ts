@@ -135,6 +135,11 @@ export function jsonAnswer(value: unknown): Answer {
   return { body: Buffer.from(JSON.stringify(value)) }
 }
 
+/** Says whether the client may write a topic, by the rules as they are when it is asked. */
+export function writerOf({ access }: Caller): (topic: string) => boolean {
+  return (topic) => access === undefined || access.mayPublish(topic)
+}
+
 /** Throws RocketMqError noPermission. */
 export function authorize(call: Call, right: 'write' | 'read', topic: string): void {
   const { access } = call.caller

@@ -109,6 +109,8 @@ export class ClientTable {
   readonly #byNode = new Map<string, Map<string, Client>>()
   /** Members, and how many brokers each is connected to, by group. */
   readonly #groups = new Map<string, Map<string, number>>()
+  /** The topics whose transactions a connection may be asked about; absent: none. */
+  readonly #deciding = new WeakMap<Channel, (topic: string) => boolean>()
   readonly #timers: Timer[] = []
   readonly lite: LiteSubscriptions
   #toldMs = 0
@@ -190,7 +192,8 @@ export class ClientTable {
   }
 
   /** A client is there, with everything that it says of itself. */
-  beat(client: Client, channel: Channel): void {
+  beat(client: Client, channel: Channel, mayDecide?: (topic: string) => boolean): void {
+    if (mayDecide !== undefined) this.#deciding.set(channel, mayDecide)
     const known = this.#here.get(client.clientId)
     const text = JSON.stringify({ ...client, remote: '' })
     const seenMs = this.#options.clock.nowMs()
@@ -326,8 +329,10 @@ export class ClientTable {
   #checkHere(check: RemoteCheck | undefined): void {
     if (check === undefined || check.to !== this.#options.self) return
     for (const { client, channels } of this.#here.values()) {
-      const [channel] = channels
-      if (channel === undefined || !client.producers.includes(check.group)) continue
+      if (!client.producers.includes(check.group)) continue
+      // Anybody can name a group of producers, and a check has the whole message.
+      const channel = [...channels].find((each) => this.#deciding.get(each)?.(check.topic) === true)
+      if (channel === undefined) continue
       channel.checkTransaction(check)
       return
     }

@@ -447,7 +447,7 @@ describe('a message of a transaction', () => {
       checkTransaction: ({ checks: count }: { readonly checks: number }) => void checks.push(count),
     }
     const client = { clientId: 'c', remote: '', version: 0, producers: ['p'], consumers: [] }
-    services.clients.beat(client, channel)
+    services.clients.beat(client, channel, () => true)
     services.halves.start()
     await send('a', 0, half)
     await logs.clock.advance(5_000)

@@ -113,6 +113,7 @@ function configOf({ name, isOrdered, retriesMax, isEnabled }: GroupSettings) {
 
 export async function groupConfig(call: Call): Promise<Answer> {
   const group = textField(call, 'group')
+  authorize(call, 'read', retryTopicOf(group))
   return jsonAnswer(configOf(await call.services.groups.settings(call.services, group)))
 }
 
@@ -158,6 +159,7 @@ function connectionsOf(clients: Iterable<Client>) {
 
 export function consumerConnections(call: Call): Answer {
   const group = textField(call, 'consumerGroup')
+  authorize(call, 'read', retryTopicOf(group))
   const members = call.services.clients.consumersOf(group)
   const [first] = members
   if (first === undefined) {
@@ -211,6 +213,7 @@ export async function groupsOfTopic(call: Call): Promise<Answer> {
 
 export function subscriptionOfGroup(call: Call): Answer {
   const [group, topic] = [textField(call, 'group'), textField(call, 'topic')]
+  authorize(call, 'read', retryTopicOf(group))
   const subscriptionData = call.services.clients.subscription(group, topic)
   return jsonAnswer({ group, topic, subscriptionData })
 }

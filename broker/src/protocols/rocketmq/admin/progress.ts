@@ -42,7 +42,9 @@ function topicsOf({ clients, topics }: Services, { group, offsets }: Group): rea
 }
 
 export async function topicsOfGroup(call: Call): Promise<Answer> {
-  const topics = topicsOf(call.services, await groupOf(call.services, textField(call, 'group')))
+  const group = textField(call, 'group')
+  authorize(call, 'read', retryTopicOf(group))
+  const topics = topicsOf(call.services, await groupOf(call.services, group))
   return jsonAnswer({ topicList: topics.map(({ name }) => name) })
 }
 
@@ -77,8 +79,10 @@ async function progressOf(
 /** Tools merge the queues that the brokers tell of, and add up their rates. */
 export async function consumeStats(call: Call): Promise<Answer> {
   const { services } = call
+  authorize(call, 'read', retryTopicOf(textField(call, 'consumerGroup')))
   const group = await groupOf(services, textField(call, 'consumerGroup'))
   const wanted = call.command.fields['topic']
+  if (wanted) authorize(call, 'read', wanted)
   const all = wanted ? [knownTopic(call, wanted)] : topicsOf(services, group)
   // These members keep no position in the queues, so every message would look like lag.
   const hasNoPosition = services.clients

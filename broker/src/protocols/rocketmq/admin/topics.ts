@@ -3,12 +3,14 @@ import type { Topic } from '../../../core/topics/topic-logs.ts'
 import {
   type Answer,
   actorOf,
+  authorize,
   type Call,
   jsonAnswer,
   jsonBody,
   numberField,
   type Services,
   textField,
+  writerOf,
 } from '../call.ts'
 import { RocketMqError } from '../errors.ts'
 import { ensuredTopic, knownTopic } from '../handlers/topics.ts'
@@ -106,6 +108,13 @@ export function shownTopics({ services, caller: { access } }: Call): readonly To
   return all.filter(({ name }) => access.mayPublish(name) || access.maySubscribe(name))
 }
 
+/** Writers may look at a topic, too. Throws RocketMqError: noPermission, topicNotExist. */
+function shownTopic(call: Call): Topic {
+  const name = textField(call, 'topic')
+  if (!writerOf(call.caller)(call.services.topics.nameOf(name))) authorize(call, 'read', name)
+  return knownTopic(call, name)
+}
+
 export function topicList(call: Call): Answer {
   return jsonAnswer({ topicList: shownTopics(call).map(({ name }) => name) })
 }
@@ -131,7 +140,7 @@ function configOf(services: Services, topic: Topic) {
 }
 
 export function topicConfig(call: Call): Answer {
-  return jsonAnswer(configOf(call.services, knownTopic(call, textField(call, 'topic'))))
+  return jsonAnswer(configOf(call.services, shownTopic(call)))
 }
 
 const VERSION = { counter: 1, stateVersion: 0, timestamp: 0 }
@@ -144,7 +153,7 @@ export function topicConfigs(call: Call): Answer {
 }
 
 export async function topicStats(call: Call): Promise<Answer> {
-  const topic = knownTopic(call, textField(call, 'topic'))
+  const topic = shownTopic(call)
   const { calls, topics, traffic, clock } = call.services
   const partitions = Array.from({ length: topic.partitions }, (_, partition) => partition)
   const rows = await Promise.all(

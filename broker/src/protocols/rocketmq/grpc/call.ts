@@ -87,8 +87,12 @@ function isSignatureOf(text: string, secret: string, signature: string): boolean
 
 /** Throws GrpcError. */
 export function nameOf(resource: Resource | undefined, code: Code): string {
+  if (!resource?.name) throw new GrpcError(code, 'the name is missing')
+  return fullNameOf(resource)
+}
+
+export function fullNameOf(resource: Resource | undefined): string {
   const { name = '', resourceNamespace = '' } = resource ?? {}
-  if (name === '') throw new GrpcError(code, 'the name is missing')
   return resourceNamespace === '' ? name : `${resourceNamespace}%${name}`
 }
 

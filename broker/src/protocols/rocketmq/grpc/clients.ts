@@ -6,15 +6,17 @@ import {
   FilterType,
   type HeartbeatResponse,
   type NotifyClientTerminationResponse,
+  type Resource,
   type RetryPolicy,
   type Settings,
   type TelemetryCommand,
 } from '@robust/proto/rocketmq'
+import { writerOf } from '../call.ts'
 import type { Client } from '../clients.ts'
 import { LEVELS_MS } from '../delays.ts'
 import { BODY_BYTES_MAX, LITE_CHARACTERS_MAX, LITE_SUBSCRIPTIONS_MAX } from '../limits.ts'
 import { EXPRESSION } from '../packets.ts'
-import { type GrpcCall, nameOf } from './call.ts'
+import { fullNameOf, type GrpcCall, nameOf } from './call.ts'
 import { GrpcError, OK } from './errors.ts'
 import { durationOf, producersOf } from './messages.ts'
 import { TelemetryChannel, type TelemetryStream } from './telemetry-channel.ts'
@@ -49,7 +51,11 @@ export function telemetry(call: GrpcCall, stream: TelemetryStream): void {
     answer(call, value).then(
       (settings) => {
         channel.client = clientOf(call, value)
-        clients.beat(channel.client, channel)
+        const topics = value.pubSub?.$case === 'publishing' ? value.pubSub.value.topics : []
+        channel.topics = new Map(topics.map((each) => [topicOf(call, each), each]))
+        // A producer of a namesake in another namespace knows nothing of the transaction, and would roll it back.
+        const mayWrite = writerOf(call)
+        clients.beat(channel.client, channel, (name) => channel.topics.has(name) && mayWrite(name))
         stream.write({ status: OK, command: { $case: 'settings', value: settings } })
       },
       (error: unknown) => {
@@ -109,6 +115,10 @@ const LANGUAGES = new Map<string | undefined, string>([
   ['DOT_NET', 'DOTNET'],
 ])
 
+function topicOf({ services }: GrpcCall, resource: Resource | undefined): string {
+  return services.topics.nameOf(fullNameOf(resource))
+}
+
 function clientOf(call: GrpcCall, { pubSub, clientType }: Settings): Client {
   const { clientId, remote } = call
   const language = LANGUAGES.get(call.language) ?? call.language
@@ -118,7 +128,11 @@ function clientOf(call: GrpcCall, { pubSub, clientType }: Settings): Client {
     return { ...known, producers: topics.map(({ name }) => producersOf(name)), consumers: [] }
   }
   const { group, subscriptions } = pubSub.value
-  const subscriptionDataSet = subscriptions.map(({ topic, expression }) => ({
+  // The filter of a member holds for those that pull, too.
+  const allowed = subscriptions.filter(
+    ({ topic }) => call.access?.maySubscribe(topicOf(call, topic)) !== false,
+  )
+  const subscriptionDataSet = allowed.map(({ topic, expression }) => ({
     topic: topic?.name ?? '',
     subString: expression?.expression ?? '*',
     expressionType: expression?.type === FilterType.SQL ? EXPRESSION.sql : EXPRESSION.tag,

@@ -94,13 +94,16 @@ function wantedFilter(expression: FilterExpression | undefined): Filter | undefi
   return filterOf({ expressionType, subString })
 }
 
-/** Throws GrpcError INVALID_RECEIPT_HANDLE. */
-function receiptIn({ services }: GrpcCall, handle: string): Receipt & { readonly shard: number } {
+/** Throws GrpcError: INVALID_RECEIPT_HANDLE, FORBIDDEN. */
+function receiptIn(call: GrpcCall, handle: string): Receipt & { readonly shard: number } {
+  const { services } = call
   const receipt = decodeReceipt(handle)
   const topic = receipt && services.topics.byId(receipt.topic)
   const isGood =
     topic !== undefined && receipt !== undefined && receipt.partition < topic.partitions
   if (!isGood) throw new GrpcError(Code.INVALID_RECEIPT_HANDLE, 'INVALID_RECEIPT_HANDLE')
+  // Handles can be made up, and need not be of the topic that the request names.
+  authorize(call, 'read', topic.name)
   return { ...receipt, shard: services.topics.shardOf(topic, receipt.partition) }
 }
 

@@ -1,6 +1,6 @@
 /** Requests to a client of version 5, by the stream that it keeps open. What tools of Remoting want to know is translated. */
 import type { ServerDuplexStream } from '@grpc/grpc-js'
-import { Code, type TelemetryCommand } from '@robust/proto/rocketmq'
+import { Code, type Resource, type TelemetryCommand } from '@robust/proto/rocketmq'
 import type { Answer } from '../call.ts'
 import type { Channel, Client, Push, RemoteCheck } from '../clients.ts'
 import { readStored } from '../codec/stored-message.ts'
@@ -20,6 +20,8 @@ export class TelemetryChannel implements Channel {
   #nonce = 0
   /** The client as it has described itself. */
   client: Client | undefined
+  /** The topics of a producer as it names them, by their names here. */
+  topics: ReadonlyMap<string, Resource> = new Map()
 
   constructor(stream: TelemetryStream) {
     this.#stream = stream
@@ -30,7 +32,8 @@ export class TelemetryChannel implements Channel {
   checkTransaction({ message, shard, id, topic }: RemoteCheck): void {
     const [stored] = readStored(Buffer.from(message, 'base64'))
     if (stored === undefined) return
-    const shown = { topic: { name: topic, resourceNamespace: '' }, given: undefined }
+    const named = this.topics.get(topic) ?? { name: topic, resourceNamespace: '' }
+    const shown = { topic: named, given: undefined }
     const value = { message: toMessage(stored, shown), transactionId: `${shard}-${id}` }
     this.#send({ $case: 'recoverOrphanedTransactionCommand', value })
   }

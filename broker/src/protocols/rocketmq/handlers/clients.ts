@@ -1,9 +1,17 @@
 /** Clients tell of themselves and ask for the other members of their groups. */
-import { type Answer, type Call, jsonAnswer, jsonBody, textField } from '../call.ts'
+import {
+  type Answer,
+  authorize,
+  type Call,
+  jsonAnswer,
+  jsonBody,
+  textField,
+  writerOf,
+} from '../call.ts'
 import { RocketMqError } from '../errors.ts'
 import { filterOf } from '../filters.ts'
 import { GROUP_CHARACTERS_MAX } from '../limits.ts'
-import { isName } from '../names.ts'
+import { isName, retryTopicOf } from '../names.ts'
 import type { ConsumerData, HeartbeatData, SubscriptionData } from '../packets.ts'
 
 const DONE: Answer = {}
@@ -15,6 +23,11 @@ export function heartBeat(call: Call): Answer {
     throw new RocketMqError('invalidParameter', 'a heartbeat has a clientID and lists of groups')
   }
   const consumers = consumerDataSet.map(checked)
+  // A member is left queues by the others, and its filter holds for them.
+  for (const { groupName, subscriptionDataSet = [] } of consumers) {
+    authorize(call, 'read', retryTopicOf(groupName))
+    for (const { topic } of subscriptionDataSet) authorize(call, 'read', topic)
+  }
   services.clients.beat(
     {
       clientId: clientID,
@@ -25,6 +38,7 @@ export function heartBeat(call: Call): Answer {
       consumers: consumers.sort((a, b) => (a.groupName < b.groupName ? -1 : 1)),
     },
     channel,
+    writerOf(call.caller),
   )
   return DONE
 }
@@ -54,12 +68,14 @@ function isSubscription({ topic, subString }: SubscriptionData): boolean {
 
 export function unregisterClient(call: Call): Answer {
   const { producerGroup: producer, consumerGroup: consumer } = call.command.fields
+  if (consumer) authorize(call, 'read', retryTopicOf(consumer))
   call.services.clients.leave(textField(call, 'clientID'), { producer, consumer })
   return DONE
 }
 
 export function consumerList(call: Call): Answer {
   const group = textField(call, 'consumerGroup')
+  authorize(call, 'read', retryTopicOf(group))
   const consumerIdList = call.services.clients.members(group)
   if (consumerIdList.length > 0) return jsonAnswer({ consumerIdList })
   throw new RocketMqError('systemError', `no consumer for this group, ${group}`)

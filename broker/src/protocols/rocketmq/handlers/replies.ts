@@ -12,8 +12,10 @@ export function sendReply(call: Call): Answer {
   const fields = isShort ? longFields(command.fields) : command.fields
   const asker = propertyIn(parseProperties(fields['properties'] ?? ''), PROPERTY.replyTo)
   if (asker === undefined) throw new RocketMqError('messageIllegal', 'the reply names no client')
+  // A signature covers no names of fields, so the asker could sign other requests with it.
+  const { AccessKey: _, Signature: __, ...unsigned } = fields
   const told = {
-    ...fields,
+    ...unsigned,
     bornHost: `/${remote.address}:${remote.port}`,
     storeHost: '/127.0.0.1:0',
     storeTimestamp: String(services.clock.wallMs()),

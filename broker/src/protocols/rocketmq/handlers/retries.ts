@@ -34,6 +34,8 @@ export async function consumerSendBack(call: Call): Promise<Answer> {
       `look message by offset failed, ${textField(call, 'offset')}`,
     )
   }
+  // The copy goes where the client may read it.
+  authorize(call, 'read', from.name)
   const level = numberField(call, 'delayLevel', 0)
   const retriesMax = numberField(call, 'maxReconsumeTimes', RETRIES_MAX)
   const properties = withProperties(content.properties, {
