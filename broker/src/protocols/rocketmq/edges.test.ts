@@ -1,9 +1,11 @@
 // Places where two features meet, over real logs in virtual time: limits and dead letters, batches and delays, and so on.
 
 import { beforeEach, expect, test, vi } from 'vitest'
+import { batchOf } from '../../testing/log-fixtures.ts'
 import { RocketMqBench, type RocketMqClient } from '../../testing/rocketmq-fixtures.ts'
 import { joinProperties, readStored, SYS_FLAG } from './codec/stored-message.ts'
 import { bury } from './dead-letters.ts'
+import { encodePosition, markOf } from './names.ts'
 import { REQUEST, RESPONSE } from './packets.ts'
 
 let bench: RocketMqBench
@@ -130,4 +132,21 @@ test('a reset of one queue moves that queue only, to the offset that is named', 
   expect(await reset({ queueId: '2' })).toEqual([RESPONSE.invalidParameter, '0', '1'])
   expect(await reset({ queueId: '1', offset: '-1' })).toEqual([0, '0', '2'])
   expect(await reset({ queueId: '-1' })).toEqual([0, '2', '2'])
+})
+
+test("the last record of a Kafka producer's transaction is found by its id, and the marker is not", async () => {
+  const log = await bench.logs.log(`topic/${bench.services.topics.get('orders')?.id}/0`)
+  const producer = { producerId: 7, producerEpoch: 0, baseSequence: 0, transactional: true }
+  await bench.logs.append(log, batchOf(['=last'], producer))
+  const marker = { commit: true, sequence: undefined, coordinatorEpoch: 0 }
+  const marked = log.mark({ producerId: 7, epoch: 0, ...marker })
+  await bench.logs.commit()
+  await marked
+  await ask(REQUEST.sendMessage, { topic: 'orders', queueId: '0' }, Buffer.from('next'))
+  const view = async (offset: number) => {
+    const { high, low } = encodePosition({ mark: markOf('orders'), partition: 0, offset })
+    const fields = { offset: String((BigInt(high) << 32n) | BigInt(low)) }
+    return (await ask(REQUEST.viewMessage, fields))?.code
+  }
+  expect([await view(0), await view(1)]).toEqual([RESPONSE.success, RESPONSE.systemError])
 })

@@ -1,7 +1,7 @@
 /** Messages by their id, or by a key: segments of the logs know which keys they do not have. */
 import type { Topic } from '../../../core/topics/topic-logs.ts'
 import { type Answer, authorize, type Call, numberField, textField } from '../call.ts'
-import type { Wide } from '../codec/stored-message.ts'
+import { readStored, type Wide } from '../codec/stored-message.ts'
 import { RocketMqError } from '../errors.ts'
 import { knownTopic } from '../handlers/topics.ts'
 import { PULL_WAIT_MS_MAX } from '../limits.ts'
@@ -67,7 +67,9 @@ export async function messageAt(call: Call, wide: Wide): Promise<Buffer> {
       host: call.host.toString('hex'),
     }
     const told = await calls.ask(topics.shardOf(topic, partition), ['pull', asked])
-    if (told.outcome !== 'found' || told.next !== offset + 1 || told.bytes === undefined) continue
+    if (told.outcome !== 'found' || told.bytes === undefined) continue
+    // A read passes over the markers of transactions, before the message and behind it.
+    if (readStored(told.bytes)[0]?.queueOffset !== offset) continue
     authorize(call, 'read', topic.name)
     return told.bytes
   }
