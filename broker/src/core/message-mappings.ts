@@ -16,6 +16,9 @@ import { isForeign, NEUTRAL, propertiesOf } from './record.ts'
 /** By name: `content-type`, `reply-to`, `correlation-id`, those of queues/headers.ts, and the user's own. */
 export type Headers = readonly RecordHeader[]
 
+/** By name. Only a long that a double would round is a bigint. */
+type TypedValues = (name: string) => string | number | bigint | boolean | undefined
+
 export interface MessageMapping {
   /** Translates its own properties to headers that all understand. */
   headersOf(properties: Uint8Array): Headers
@@ -37,7 +40,7 @@ export interface MessageMapping {
    * Values for selectors, by name and with their types; nothing is looked into before somebody asks. Absent: it has no
    * types, and selectors compare texts.
    */
-  valuesOf?(properties: Uint8Array): (name: string) => string | number | boolean | undefined
+  valuesOf?(properties: Uint8Array): TypedValues
   /** By which exchanges route it; absent: by its address and what it says to all. */
   routingOf?(properties: Uint8Array): Omit<RoutingRequest, 'exchange'>
   /** Its own properties with the story that queues have noted in the record of a dead letter; absent: they cannot tell it. */
@@ -102,9 +105,7 @@ export class MessageMappings {
   }
 
   /** By name, with the types that the publisher gave them; undefined: its protocol has none. */
-  valuesOf({
-    headers,
-  }: NewRecord): ((name: string) => string | number | boolean | undefined) | undefined {
+  valuesOf({ headers }: NewRecord): TypedValues | undefined {
     for (const [name, properties] of headers) {
       const mapping = this.#unread.get(name)
       if (mapping?.valuesOf !== undefined) return mapping.valuesOf(properties)

@@ -59,6 +59,17 @@ describe('selectors', () => {
     expect(matches(source, car)).toBe(false)
   })
 
+  test.each([
+    'id = 9007199254740993 AND id <> 9007199254740992 AND id > 9007199254740992L',
+    'id = 0x20000000000001 AND id = 0400000000000000001 AND -id = -9007199254740993',
+    'id NOT IN (9007199254740992) AND id NOT BETWEEN 0 AND 9007199254740992',
+    'id - 9007199254740992 = 1 AND 9007199254740991 + 2 = id AND id * 3 / 3 = id',
+    'id = 9007199254740992.0 AND id * id > 8e31 AND id / 0 > id',
+  ])('do not round longs: %s', (source) => {
+    expect(matches(source, { id: 2n ** 53n + 1n })).toBe(true)
+    expect(matches(source, { id: new Untyped('9007199254740993') })).toBe(true)
+  })
+
   test('texts without a type stand for what they are compared with', () => {
     const texts = { n: new Untyped('5'), yes: new Untyped('TRUE'), word: new Untyped('red') }
     expect(matches("n > 4 AND n = '5' AND yes AND yes = TRUE AND word = 'red'", texts)).toBe(true)

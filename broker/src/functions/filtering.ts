@@ -5,6 +5,7 @@
  * Logic has three values: a property that is absent makes what compares it unknown, and only what is true matches.
  */
 import { isLike, likeParts } from '../core/like.ts'
+import { computed, difference, isNumeric, type Numeric, numericOf } from '../core/longs.ts'
 import { SelectorError, type Token, tokensOf } from './selector-lexer.ts'
 
 /** A property that came as text and may stand for a number or a truth value, as its protocol has no types. */
@@ -16,7 +17,7 @@ export class Untyped {
   }
 }
 
-export type SelectorValue = string | number | boolean | Untyped | undefined
+export type SelectorValue = string | Numeric | boolean | Untyped | undefined
 
 export type Properties = (name: string) => SelectorValue
 
@@ -29,7 +30,7 @@ export interface Selector {
 /** A property has this value. */
 export interface Equality {
   readonly name: string
-  readonly value: string | number
+  readonly value: string | Numeric
 }
 
 type Evaluate = (properties: Properties) => SelectorValue
@@ -76,10 +77,10 @@ function isAnd(token: Token | undefined): boolean {
 /** One of the keys of a property is that of each literal which it equals. */
 export function equalityKeys(value: SelectorValue): readonly string[] {
   if (typeof value === 'string') return [`t${value}`]
-  if (typeof value === 'number') return [`n${value}`]
+  if (isNumeric(value)) return [`n${Number(value)}`]
   if (!(value instanceof Untyped)) return []
   const number = numeric(value)
-  return number === undefined ? [`t${value.text}`] : [`t${value.text}`, `n${number}`]
+  return number === undefined ? [`t${value.text}`] : [`t${value.text}`, `n${Number(number)}`]
 }
 
 /** RocketMQ's: `a || b`; `*` or nothing matches everything. `tag`: of the message. */
@@ -219,7 +220,7 @@ class Parser {
 
   #in(left: Evaluate): Evaluate {
     this.#expect('sign', '(')
-    const list: (string | number | boolean)[] = []
+    const list: (string | Numeric)[] = []
     do {
       const { kind, value, at } = this.#take()
       if (kind !== 'text' && kind !== 'number') throw new SelectorError('IN takes literals', at)
@@ -306,20 +307,20 @@ function not(value: boolean | undefined): boolean | undefined {
   return value === undefined ? undefined : !value
 }
 
-function numeric(value: SelectorValue): number | undefined {
-  if (typeof value === 'number') return value
+function numeric(value: SelectorValue): Numeric | undefined {
+  if (isNumeric(value)) return value
   if (!(value instanceof Untyped) || value.text.trim() === '') return undefined
-  const number = Number(value.text)
+  const number = numericOf(value.text)
   return Number.isNaN(number) ? undefined : number
 }
 
 /** Values of different kinds are neither equal nor unequal in order: JMS has that as false. */
 function compare(sign: string, a: SelectorValue, b: SelectorValue): boolean | undefined {
   if (a === undefined || b === undefined) return undefined
-  if (typeof a === 'number' || typeof b === 'number') {
+  if (isNumeric(a) || isNumeric(b)) {
     const [left, right] = [numeric(a), numeric(b)]
     if (left === undefined || right === undefined) return false
-    return ordered(sign, left - right)
+    return ordered(sign, difference(left, right))
   }
   if (typeof a === 'boolean' || typeof b === 'boolean') {
     const [left, right] = [truth(a), truth(b)]
@@ -331,32 +332,29 @@ function compare(sign: string, a: SelectorValue, b: SelectorValue): boolean | un
   if (sign === '<>') return left !== right
   // Texts have no order in JMS; numbers that came as texts have.
   const [low, high] = [numeric(a), numeric(b)]
-  return low === undefined || high === undefined ? false : ordered(sign, low - high)
+  return low === undefined || high === undefined ? false : ordered(sign, difference(low, high))
 }
 
-function ordered(sign: string, difference: number): boolean {
+function ordered(sign: string, above: number): boolean {
   switch (sign) {
     case '=':
-      return difference === 0
+      return above === 0
     case '<>':
-      return difference !== 0
+      return above !== 0
     case '<':
-      return difference < 0
+      return above < 0
     case '<=':
-      return difference <= 0
+      return above <= 0
     case '>':
-      return difference > 0
+      return above > 0
     default:
-      return difference >= 0
+      return above >= 0
   }
 }
 
 function arithmetic(sign: string, left: Evaluate, right: Evaluate): Evaluate {
   return (properties) => {
     const [a, b] = [numeric(left(properties)), numeric(right(properties))]
-    if (a === undefined || b === undefined) return undefined
-    if (sign === '+') return a + b
-    if (sign === '-') return a - b
-    return sign === '*' ? a * b : a / b
+    return a === undefined || b === undefined ? undefined : computed(sign, a, b)
   }
 }

@@ -1,5 +1,6 @@
 /** A selector's text as tokens. */
 import { BrokerError } from '../core/errors.ts'
+import { type Numeric, numericOf } from '../core/longs.ts'
 
 export class SelectorError extends BrokerError {
   /** Position in the text. */
@@ -13,7 +14,7 @@ export class SelectorError extends BrokerError {
 }
 
 export type Token =
-  | { readonly kind: 'number'; readonly value: number; readonly at: number }
+  | { readonly kind: 'number'; readonly value: Numeric; readonly at: number }
   | { readonly kind: 'text'; readonly value: string; readonly at: number }
   | { readonly kind: 'name'; readonly value: string; readonly at: number }
   /** Upper case. */
@@ -90,10 +91,11 @@ function scan(
   return { token: { kind: 'sign', value: sign === '!=' ? '<>' : sign, at }, length: sign.length }
 }
 
-function numberOf(text: string): number {
+function numberOf(text: string): Numeric {
   // Whole numbers are written as in Java. [Jakarta Messaging 3.1 section 3.8.1.1]
-  if (/^0[0-7]+l?$/i.test(text)) return Number.parseInt(text, 8)
-  return /^0x/i.test(text) ? Number(text.replace(/l$/i, '')) : Number(text.replace(/[lfd]$/i, ''))
+  if (/^0[0-7]+l?$/i.test(text)) return numericOf(`0o${text.replace(/l$/i, '')}`)
+  const isDouble = !/^0x/i.test(text) && /[fd]$/i.test(text)
+  return isDouble ? Number(text.slice(0, -1)) : numericOf(text.replace(/l$/i, ''))
 }
 
 /** Two quotes inside are one. */

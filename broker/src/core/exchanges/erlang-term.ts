@@ -1,8 +1,9 @@
 /** Terms of Erlang as text, as far as compiled selectors have them: `{'=',{'ident',<<"size">>},7}.` */
+import { type Numeric, numericOf } from '../longs.ts'
 
 export type Term =
   | { readonly kind: 'atom' | 'text'; readonly value: string }
-  | { readonly kind: 'number'; readonly value: number }
+  | { readonly kind: 'number'; readonly value: Numeric }
   | { readonly kind: 'list' | 'tuple'; readonly items: readonly Term[] }
 
 const CHARACTERS_MAX = 16_384
@@ -34,7 +35,7 @@ function tokensOf(source: string): Token[] | undefined {
     const [, text, quoted, number, plain, sign] = found
     const unescaped = (value: string): string => value.replaceAll(/\\(.)/gsu, '$1')
     if (text !== undefined) tokens.push({ kind: 'text', value: unescaped(text) })
-    else if (number !== undefined) tokens.push({ kind: 'number', value: Number(number) })
+    else if (number !== undefined) tokens.push({ kind: 'number', value: numericOf(number) })
     else if (sign !== undefined) tokens.push(sign)
     else tokens.push({ kind: 'atom', value: unescaped(quoted ?? plain ?? '') })
   }

@@ -28,6 +28,9 @@ describe('x-jms-topic', () => {
     [`{'in',${ident('a')},[<<"x">>,<<"y\\"">>]}.`, { a: 'y"' }, true],
     [`{'like',${ident('a')},<<"a!%b%">>,<<"!">>}.`, { a: 'a%bc' }, true],
     [`{'not_like',${ident('a')},<<"_b">>,'no_escape'}.`, { a: 'ab' }, false],
+    [`{'=',${ident('a')},9007199254740993}.`, { a: 2n ** 53n }, false],
+    [`{'=',{'+',${ident('a')},1},9007199254740993}.`, { a: 2n ** 53n }, true],
+    [`{'<',${ident('a')},9007199254740993}.`, { a: 2n ** 53n }, true],
     ["'true'.", {}, true],
   ])('%s of %o is %s', (selector, headers, wanted) => {
     expect(isMatch(selector, headers)).toBe(wanted)

@@ -3,6 +3,7 @@
  * the headers, whatever the routing key is. The client compiles selectors to terms of Erlang.
  */
 import { isLike, likeParts } from '../like.ts'
+import { computed, difference, isNumeric, type Numeric } from '../longs.ts'
 import { parseTerm, type Term } from './erlang-term.ts'
 import type { Arguments } from './exchanges.ts'
 import type { BindingRule, ExchangeType, Matcher, RoutedMessage, Visit } from './matcher.ts'
@@ -10,7 +11,7 @@ import type { BindingRule, ExchangeType, Matcher, RoutedMessage, Visit } from '.
 const SELECTOR = 'rjms_erlang_selector'
 
 /** Undefined is unknown: what compares it is neither true nor false. */
-type Result = string | number | boolean | undefined
+type Result = string | Numeric | boolean | undefined
 type Evaluate = (headers: Arguments) => Result
 
 export const jmsTopic: ExchangeType = {
@@ -93,14 +94,20 @@ function binary(apply: (left: Result, right: Result) => Result): Build {
 function comparing(compare: (left: string | number, right: string | number) => boolean): Build {
   return binary((left, right) => {
     if (left === undefined || right === undefined) return undefined
+    if (isNumeric(left) && isNumeric(right)) return compare(difference(left, right), 0)
     if (typeof left !== typeof right || typeof left === 'boolean') return false
-    return compare(left, right as string | number)
+    return compare(left as string, right as string)
   })
 }
 
-function arithmetic(apply: (left: number, right: number) => number): Build {
+const equal = binary((left, right) => {
+  if (left === undefined || right === undefined) return undefined
+  return left === right || (isNumeric(left) && isNumeric(right) && difference(left, right) === 0)
+})
+
+function arithmetic(sign: string): Build {
   return binary((left, right) =>
-    typeof left === 'number' && typeof right === 'number' ? apply(left, right) : undefined,
+    isNumeric(left) && isNumeric(right) ? computed(sign, left, right) : undefined,
   )
 }
 
@@ -115,7 +122,8 @@ const between: Build = (operands) => {
   return (headers) => {
     const [found, least, most] = [of(headers), low(headers), high(headers)]
     if (found === undefined || least === undefined || most === undefined) return undefined
-    return typeof found === 'number' && found >= Number(least) && found <= Number(most)
+    if (!isNumeric(found) || !isNumeric(least) || !isNumeric(most)) return false
+    return difference(found, least) >= 0 && difference(found, most) <= 0
   }
 }
 
@@ -151,7 +159,6 @@ const OPERATORS: Readonly<Record<string, Build | undefined>> = {
     if (name?.kind !== 'text') throw new SyntaxError('a name is wanted')
     return (headers) => {
       const value = Object.hasOwn(headers, name.value) ? headers[name.value] : undefined
-      if (typeof value === 'bigint') return Number(value)
       return typeof value === 'object' ? undefined : value
     }
   },
@@ -166,26 +173,20 @@ const OPERATORS: Readonly<Record<string, Build | undefined>> = {
     if (left === true || right === true) return true
     return left === false && right === false ? false : undefined
   }),
-  '=': binary((left, right) =>
-    left === undefined || right === undefined ? undefined : left === right,
-  ),
-  '<>': binary((left, right) =>
-    left === undefined || right === undefined ? undefined : left !== right,
-  ),
+  '=': equal,
+  '<>': negated(equal),
   '<': comparing((left, right) => left < right),
   '<=': comparing((left, right) => left <= right),
   '>': comparing((left, right) => left > right),
   '>=': comparing((left, right) => left >= right),
   '+': (operands) =>
-    operands.length === 1
-      ? evaluatorOf(operands[0] as Term)
-      : arithmetic((a, b) => a + b)(operands),
+    operands.length === 1 ? evaluatorOf(operands[0] as Term) : arithmetic('+')(operands),
   '-': (operands) =>
     operands.length === 1
-      ? unary((value) => (typeof value === 'number' ? -value : undefined))(operands)
-      : arithmetic((a, b) => a - b)(operands),
-  '*': arithmetic((a, b) => a * b),
-  '/': arithmetic((a, b) => a / b),
+      ? unary((value) => (isNumeric(value) ? -value : undefined))(operands)
+      : arithmetic('-')(operands),
+  '*': arithmetic('*'),
+  '/': arithmetic('/'),
   between,
   not_between: negated(between),
   in: within,

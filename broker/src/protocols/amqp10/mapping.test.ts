@@ -4,7 +4,14 @@ import { describe, expect, test } from 'vitest'
 import { toSharedRecord } from '../../core/record.ts'
 import { deadLettered } from '../../functions/dead-letter.ts'
 import { messageOf } from '../../testing/amqp10-fixtures.ts'
-import { deliveryOf, PublishedMessage, routingOf, SentMessage, withDeaths } from './mapping.ts'
+import {
+  deliveryOf,
+  PublishedMessage,
+  routingOf,
+  SentMessage,
+  valuesOf,
+  withDeaths,
+} from './mapping.ts'
 
 const to = { exchange: '', routingKey: 'q' }
 const bytes = messageOf(
@@ -62,4 +69,11 @@ test('deliveryOf gives a message that lives longer than a header can say the lon
   const received = { receipt, record, sequence: 0, deliveries: 1, firstDeliveredAtMs: 0 }
   const by = { nowMs: 0, typed: () => undefined, isAnnotated: false, isStream: false }
   expect(Buffer.concat(deliveryOf(received, by)).toString('hex')).toContain('70ffffffff')
+})
+
+test('valuesOf does not round a long', () => {
+  const messageId = { type: 'ulong', value: 2n ** 53n + 1n } as const
+  const sent = new SentMessage(messageOf('m', { name: 'properties', messageId }))
+  const { properties } = new PublishedMessage(sent, { to, publisher: '', nowMs: 0, token: '' })
+  expect(valuesOf(properties)('JMSMessageID')).toBe(messageId.value)
 })

@@ -273,10 +273,10 @@ function isHeader(annotation: string): boolean {
   return annotation.startsWith('x-') && !annotation.startsWith('x-opt-')
 }
 
+type Scalar = string | number | bigint | boolean
+
 /** Values that selectors compare. [Jakarta Messaging 3.1 section 3.8.1.1] */
-export function valuesOf(
-  native: Uint8Array,
-): (name: string) => string | number | boolean | undefined {
+export function valuesOf(native: Uint8Array): (name: string) => Scalar | undefined {
   const parts = split(native)
   let known: ReturnType<typeof readingOf> | undefined
   let own: Fields | undefined
@@ -315,23 +315,22 @@ function sectionValue(
   name: string,
   header: CompositeOf<'header'>,
   properties: CompositeOf<'properties'>,
-): string | number | boolean | undefined {
+): Scalar | undefined {
   const [section = '', field = ''] = name.split('.', 2)
   const own = field.replaceAll(/[-_]([a-z])/g, (_found, letter: string) => letter.toUpperCase())
   const fields = (section === 'header' ? header : properties) as Readonly<Record<string, unknown>>
   const value = own === 'name' ? undefined : fields[own]
   if (Buffer.isBuffer(value)) return value.toString()
   if (typeof value === 'object' && value !== null) return scalarIn(value as Value)
-  return value as string | number | boolean | undefined
+  return value as Scalar | undefined
 }
 
 /** [Jakarta Messaging 3.1 section 3.4.10] */
 const USUAL_PRIORITY = 4
 
 /** Undefined: it is nothing that can be compared. */
-function scalarIn(value: Value | undefined): string | number | boolean | undefined {
+function scalarIn(value: Value | undefined): Scalar | undefined {
   const plain = value && plainOf(value)
-  if (typeof plain === 'bigint') return Number(plain)
   return typeof plain === 'object' ? undefined : plain
 }
 
