@@ -10,7 +10,7 @@ import {
 } from '@robust/storage-adapters'
 import type { RoutingRequest } from './exchanges/exchanges.ts'
 import type { Message } from './message.ts'
-import { readUntrusted } from './queues/headers.ts'
+import { HEADER, readUntrusted } from './queues/headers.ts'
 import { isForeign, NEUTRAL, propertiesOf } from './record.ts'
 
 /** By name: `content-type`, `reply-to`, `correlation-id`, those of queues/headers.ts, and the user's own. */
@@ -43,6 +43,8 @@ export interface MessageMapping {
   valuesOf?(properties: Uint8Array): TypedValues
   /** By which exchanges route it; absent: by its address and what it says to all. */
   routingOf?(properties: Uint8Array): Omit<RoutingRequest, 'exchange'>
+  /** The exchange and the routing key that it was published with; absent: the protocol has none. */
+  placeOf?(properties: Uint8Array): { readonly exchange: string; readonly routingKey: string }
   /** Its own properties with the story that queues have noted in the record of a dead letter; absent: they cannot tell it. */
   withDeaths?(properties: Uint8Array, record: NewRecord): Uint8Array
 }
@@ -101,7 +103,20 @@ export class MessageMappings {
   /** The record as a protocol's clients read it: their own as it is, others' with all that their properties say. */
   readableBy(protocol: string, record: NewRecord): NewRecord {
     const own = propertiesOf(protocol)
-    return record.headers.some(([name]) => name === own) ? record : this.readable(record)
+    if (record.headers.some(([name]) => name === own)) return record
+    return readUntrusted(record, this.#placed)
+  }
+
+  readonly #placed = (record: NewRecord): NewRecord => {
+    const whole = this.#readable(record)
+    for (const [name, properties] of record.headers) {
+      const place = this.#unread.get(name)?.placeOf?.(properties)
+      if (place === undefined) continue
+      const exchange = [HEADER.publishedExchange, Buffer.from(place.exchange)] as const
+      const key = [HEADER.publishedKey, Buffer.from(place.routingKey)] as const
+      return { ...whole, headers: [...whole.headers, exchange, key] }
+    }
+    return whole
   }
 
   /** By name, with the types that the publisher gave them; undefined: its protocol has none. */

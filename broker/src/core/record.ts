@@ -48,6 +48,8 @@ const OWN: ReadonlySet<string> = new Set([
   'dead-letters',
   'moved-from',
   'left-annotations',
+  'published-exchange',
+  'published-key',
   'transaction-checks',
   'transaction-check-at',
 ])

@@ -24,6 +24,9 @@ export const HEADER = {
   movedFrom: 'moved-from',
   /** Consumers that gave the message back have left it for others: as a protocol encodes it. */
   leftAnnotations: 'left-annotations',
+  /** The exchange and the routing key of a message that crosses between protocols that have them. Never stored. */
+  publishedExchange: 'published-exchange',
+  publishedKey: 'published-key',
 } as const
 
 /**
@@ -48,6 +51,15 @@ export function headerOf({ headers }: WithHeaders, name: string): Uint8Array | u
 export function textHeader(record: WithHeaders, name: string): string | undefined {
   const value = headerOf(record, name)
   return value && decoder.decode(value)
+}
+
+/** Undefined: the protocol that published it has no exchanges, or is the one that reads it. */
+export function publishedPlaceOf(
+  record: WithHeaders,
+): { readonly exchange: string; readonly routingKey: string } | undefined {
+  const exchange = textHeader(record, HEADER.publishedExchange)
+  if (exchange === undefined) return undefined
+  return { exchange, routingKey: textHeader(record, HEADER.publishedKey) ?? '' }
 }
 
 /** Undefined when it is absent or no number. */

@@ -9,6 +9,7 @@ import {
   HEADER,
   headerOf,
   numberHeader,
+  publishedPlaceOf,
   readUntrusted,
   textHeader,
 } from '../../core/queues/headers.ts'
@@ -310,10 +311,15 @@ function foreign(record: QueueRecord, by: DeliveredFrom): Omit<Delivery, 'body'>
     // A record of Kafka's, in a stream, may have none: -1.
     timestamp: record.timestamp < 0 ? undefined : Math.floor(record.timestamp / 1_000),
   }
-  return {
-    from: address === undefined ? fromOf('', by.queue) : fromOf(ADDRESSES, swapped(address)),
-    properties: encodeProperties(told),
+  const { exchange, routingKey } = publishedPlaceOf(record) ?? {
+    exchange: address ? ADDRESSES : '',
+    routingKey: address ? swapped(address) : by.queue,
   }
+  return { from: fromOf(exchange, routingKey), properties: encodeProperties(told) }
+}
+
+export function placeOf(native: Uint8Array): ReturnType<typeof namesIn> {
+  return namesIn(splitAll(asBuffer(native)).from)
 }
 
 const PERSISTENT = 2

@@ -31,6 +31,7 @@ import {
   deliveryOf,
   fromOf,
   isTransient,
+  placeOf,
   queueHeaders,
   routingOf,
   sharedHeaders,
@@ -81,6 +82,7 @@ export class AmqpServer implements ProtocolServer {
     queueHeadersOf: queueHeaders,
     isTransient,
     routingOf,
+    placeOf,
     withDeaths,
   }
   readonly latencies: ProtocolLatencies = { publish: new Latencies(), delivery: new Latencies() }

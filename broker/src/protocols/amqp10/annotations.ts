@@ -20,8 +20,17 @@ interface Step {
   readonly count: number
   readonly firstAtMs: number
   readonly lastAtMs: number
-  /** How it had come there; absent: as it was published. */
-  readonly firstBy?: { readonly exchange: string; readonly routingKey?: string }
+  /** How it had come there, the first time and the last time; absent: as it was published. */
+  readonly firstBy?: Arrival
+  readonly lastBy?: Arrival
+  /** How it went on; absent in what an older broker moved. */
+  readonly leftBy?: Arrival
+}
+
+/** Without a routing key it came by its own one. */
+interface Arrival {
+  readonly exchange: string
+  readonly routingKey?: string
 }
 
 /** Why a message left a queue, in RabbitMQ's words. */
@@ -37,34 +46,54 @@ const symbol = (value: string): Value => ({ type: 'symbol', value })
 const timestamp = (ms: number): Value => ({ type: 'timestamp', value: BigInt(Math.floor(ms)) })
 
 export function annotationsOf(record: Received['record'], published: Place): Fields {
+  const { exchange, routingKey } = arrivalOf(record, published)
   return new Map([
-    ['x-exchange', text(published.exchange)],
-    ['x-routing-key', text(published.routingKey)],
+    ['x-exchange', text(exchange)],
+    ['x-routing-key', text(routingKey)],
     ...deathsOf(record, published),
   ])
 }
 
-export function deathsOf(record: Received['record'], published: Place): [string, Value][] {
+/** The newest first. */
+function stepsOf(record: Received['record']): readonly Step[] {
   const stored = textHeader(record, HEADER.deadLetters)
-  const steps = stored === undefined ? [] : (JSON.parse(stored) as readonly Step[])
+  return stored === undefined ? [] : (JSON.parse(stored) as readonly Step[])
+}
+
+function firstOf(steps: readonly Step[]): Step | undefined {
+  return steps.findLast(({ firstBy }) => firstBy === undefined) ?? steps[0]
+}
+
+/** The place by which it came to the queue where it is now. */
+export function arrivalOf(record: Received['record'], published: Place): Place {
+  return placeOf(stepsOf(record)[0]?.leftBy, published)
+}
+
+/** The name of the queue that it was published to. */
+export function originOf({ record, receipt }: Received): string {
+  return queueOf(firstOf(stepsOf(record)) ?? receipt)
+}
+
+export function deathsOf(record: Received['record'], published: Place): [string, Value][] {
+  const steps = stepsOf(record)
   const [last] = steps
-  const first = steps.findLast(({ firstBy }) => firstBy === undefined) ?? last
+  const first = firstOf(steps)
   if (last === undefined || first === undefined) return []
-  const about = (which: string, step: Step): [string, Value][] => [
+  const about = (which: string, step: Step, by: Arrival | undefined): [string, Value][] => [
     [`x-${which}-death-queue`, text(queueOf(step))],
     [`x-${which}-death-reason`, text(reasonOf(step))],
-    [`x-${which}-death-exchange`, text(placeOf(step, published).exchange)],
+    [`x-${which}-death-exchange`, text(placeOf(by, published).exchange)],
   ]
   const value = steps.map((step) => deathOf(step, published))
   return [
     ['x-opt-deaths', { type: 'array', value }],
-    ...about('first', first),
-    ...about('last', last),
+    ...about('first', first, undefined),
+    ...about('last', last, last.lastBy),
   ]
 }
 
 function deathOf(step: Step, published: Place): Value {
-  const { exchange, routingKey } = placeOf(step, published)
+  const { exchange, routingKey } = placeOf(step.firstBy, published)
   const fields: [string, Value][] = [
     ['queue', text(queueOf(step))],
     ['reason', symbol(reasonOf(step))],
@@ -77,15 +106,15 @@ function deathOf(step: Step, published: Place): Value {
   return { type: 'map', value: fields.map(([name, value]) => [symbol(name), value]) }
 }
 
-function placeOf({ firstBy }: Step, published: Place): Place {
-  if (firstBy === undefined) return published
-  return { exchange: firstBy.exchange, routingKey: firstBy.routingKey ?? published.routingKey }
+function placeOf(by: Arrival | undefined, published: Place): Place {
+  if (by === undefined) return published
+  return { exchange: by.exchange, routingKey: by.routingKey ?? published.routingKey }
 }
 
 function reasonOf({ reason }: Step): string {
   return REASONS[reason] ?? reason
 }
 
-function queueOf({ queue }: Step): string {
+function queueOf({ queue }: Pick<Step, 'queue'>): string {
   return queue.slice(queue.indexOf('\0') + 1)
 }

@@ -8,7 +8,7 @@ import type { Amqp10Services, Matches } from './services.ts'
 /** A consumer to its link, but the queue knows nothing of it. */
 export class QueueBrowser implements QueueConsumer {
   readonly #options: ConsumeOptions
-  readonly #services: Pick<Amqp10Services, 'queues'>
+  readonly #services: Pick<Amqp10Services, 'queues' | 'readable'>
   readonly #matches: Matches | undefined
   #credit = 0
   #after: QueuePosition | undefined
@@ -17,7 +17,10 @@ export class QueueBrowser implements QueueConsumer {
   #running: Promise<void> | undefined
 
   /** Throws BrokerError REFUSED where the selector is none. */
-  constructor(options: ConsumeOptions, services: Pick<Amqp10Services, 'queues' | 'matcherOf'>) {
+  constructor(
+    options: ConsumeOptions,
+    services: Pick<Amqp10Services, 'queues' | 'matcherOf' | 'readable'>,
+  ) {
     this.#options = options
     this.#services = services
     this.#matches =
@@ -82,7 +85,7 @@ export class QueueBrowser implements QueueConsumer {
         this.#credit--
         onMessage({
           receipt: { queueId: 0, queue, level, offset, lease: { epoch: 0, number: 0 } },
-          record,
+          record: this.#services.readable(record),
           sequence: offset,
           deliveries: deliveries + 1,
           firstDeliveredAtMs: 0,

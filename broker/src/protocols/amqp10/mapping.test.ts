@@ -7,6 +7,7 @@ import { messageOf } from '../../testing/amqp10-fixtures.ts'
 import {
   deliveryOf,
   PublishedMessage,
+  placeOf,
   routingOf,
   SentMessage,
   valuesOf,
@@ -50,6 +51,7 @@ describe('a dead letter', () => {
 
   test('tells streams and exchanges how it died', () => {
     const properties = withDeaths(message.properties, dead)
+    expect(placeOf(properties)).toEqual({ exchange: '', routingKey: 'DLQ' })
     expect(routingOf(properties).headers()).toMatchObject({ 'x-first-death-reason': 'expired' })
     const {
       header,

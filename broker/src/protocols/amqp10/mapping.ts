@@ -10,13 +10,14 @@ import {
   HEADER,
   headerOf,
   numberHeader,
+  publishedPlaceOf,
   readUntrusted,
   textHeader,
 } from '../../core/queues/headers.ts'
 import type { Received } from '../../core/queues/queue-requests.ts'
 import { ByteWriter } from '../shared/byte-writer.ts'
 import { ADDRESS_SPACE, swapped } from '../shared/exchange-rights.ts'
-import { annotationsOf, deathsOf, type Place } from './annotations.ts'
+import { annotationsOf, arrivalOf, deathsOf, originOf, type Place } from './annotations.ts'
 import { writeComposite } from './codec/composites.ts'
 import { DecodeError } from './codec/decode-error.ts'
 import {
@@ -249,6 +250,10 @@ function readingOf({ header, kept }: Pick<Native, 'header' | 'kept'>) {
 
 export function isTransient(native: Uint8Array): boolean {
   return native[0] === 0
+}
+
+export function placeOf(native: Uint8Array): Place {
+  return split(native).to()
 }
 
 /** By which exchanges route a message again. */
@@ -506,7 +511,12 @@ function withoutExpiry(native: Uint8Array): Uint8Array {
 export function withDeaths(native: Uint8Array, record: Received['record']): Uint8Array {
   const timeless = withoutExpiry(native)
   const { header, kept, to } = split(timeless)
-  return withSections(timeless, { header, kept: annotated(kept, new Map(deathsOf(record, to()))) })
+  const told = withSections(timeless, {
+    header,
+    kept: annotated(kept, new Map(deathsOf(record, to()))),
+  })
+  const rest = told.subarray(header.byteOffset - timeless.byteOffset)
+  return Buffer.concat([told.subarray(0, HEAD_BYTES), namesOf(arrivalOf(record, to())), rest])
 }
 
 function withSections(
@@ -609,7 +619,10 @@ function foreign(message: Received, payload: Buffer, by: DeliveredFrom): Pieces 
     deliveryCount: deliveries > 1 ? deliveries - 1 : undefined,
   })
   const address = text(HEADER.address)
-  const to = { exchange: address ? ADDRESS_SPACE : '', routingKey: swapped(address ?? '') }
+  const to = publishedPlaceOf(record) ?? {
+    exchange: address ? ADDRESS_SPACE : '',
+    routingKey: address ? swapped(address) : originOf(message),
+  }
   const annotations = { code: Section.messageAnnotations, keys: 'symbol' } as const
   writeSection(writer, annotations, added(message, by, to))
   writeComposite(writer, {

@@ -24,6 +24,7 @@ import type { Doors } from './identity.ts'
 import {
   isTransient,
   PROTOCOL,
+  placeOf,
   queueHeaders,
   routingOf,
   sharedHeaders,
@@ -55,6 +56,7 @@ export class Amqp10Server implements ProtocolServer {
     queueHeadersOf: queueHeaders,
     isTransient,
     routingOf,
+    placeOf,
     valuesOf,
     withDeaths,
   }

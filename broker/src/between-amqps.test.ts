@@ -1,0 +1,72 @@
+// Exchange and routing key of a message that crosses between the two versions of AMQP, alive and dead.
+
+import type { NewRecord } from '@robust/storage-adapters'
+import { describe, expect, test } from 'vitest'
+import { MessageMappings } from './core/message-mappings.ts'
+import { toSharedRecord } from './core/record.ts'
+import { deadLettered } from './functions/dead-letter.ts'
+import { decodeProperties, encodeProperties } from './protocols/amqp/codec/properties.ts'
+import * as amqp from './protocols/amqp/mapping.ts'
+import * as amqp10 from './protocols/amqp10/mapping.ts'
+import { messageOf } from './testing/amqp10-fixtures.ts'
+
+const mappings = new MessageMappings()
+for (const { PROTOCOL, sharedHeaders, queueHeaders, placeOf } of [amqp, amqp10]) {
+  mappings.add(PROTOCOL, { headersOf: sharedHeaders, queueHeadersOf: queueHeaders, placeOf })
+}
+
+const to = { exchange: 'x', routingKey: 'k' }
+const given = { publisher: 'p', nowMs: 1 }
+const PUBLISHED = {
+  '0-9-1': new amqp.PublishedMessage({
+    ...given,
+    to: { from: amqp.fromOf('x', 'k'), address: '' },
+    properties: encodeProperties({}),
+    payload: Buffer.from('m'),
+    expirationMs: undefined,
+  }),
+  '1.0': new amqp10.PublishedMessage(new amqp10.SentMessage(messageOf('m')), {
+    ...given,
+    to,
+    token: '',
+  }),
+}
+
+function received(protocol: string, stored: NewRecord) {
+  const receipt = { queueId: 1, queue: 'q', level: 0, offset: 0, lease: { epoch: 1, number: 1 } }
+  const record = mappings.readableBy(protocol, stored)
+  return { receipt, record, sequence: 0, deliveries: 1, firstDeliveredAtMs: 0 }
+}
+
+function by091(record: NewRecord) {
+  const by = { queue: 'q', nowMs: 1, countsDeliveries: false }
+  const { from, properties } = amqp.deliveryOf(received('amqp', record), by)
+  const { headers = new Map() } = decodeProperties(properties)
+  return { ...amqp.namesIn(from), ...amqp.argumentsOf(headers) }
+}
+
+function by10(record: NewRecord) {
+  const by = { nowMs: 1, typed: () => undefined, isAnnotated: true, isStream: false }
+  const pieces = amqp10.deliveryOf(received('amqp10', record), by)
+  const { annotations, applicationProperties } = new amqp10.SentMessage(Buffer.concat(pieces))
+  return amqp10.argumentsOf(new Map([...annotations, ...applicationProperties]))
+}
+
+describe.each(Object.entries(PUBLISHED))('a message of AMQP %s', (_version, message) => {
+  const alive = toSharedRecord(message, [])
+  const departure = { queue: 'q', to: { exchange: 'dlx' }, deliveries: 1, nowMs: 2 }
+  const dead = deadLettered(alive, { ...departure, reason: 'rejected' }) ?? alive
+  const deaths = [{ queue: 'q', exchange: 'x', 'routing-keys': ['k'] }]
+
+  test('tells both versions where it was published', () => {
+    expect(by091(alive)).toEqual(to)
+    expect(by10(alive)).toEqual({ 'x-exchange': 'x', 'x-routing-key': 'k' })
+  })
+
+  test('tells both versions the same story when it is dead', () => {
+    const first = { 'x-first-death-exchange': 'x', 'x-last-death-exchange': 'x' }
+    expect(by091(dead)).toMatchObject({ ...first, ...to, exchange: 'dlx', 'x-death': deaths })
+    const now = { 'x-exchange': 'dlx', 'x-routing-key': 'k' }
+    expect(by10(dead)).toMatchObject({ ...first, ...now, 'x-opt-deaths': deaths })
+  })
+})
