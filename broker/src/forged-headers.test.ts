@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { MessageMappings } from './core/message-mappings.ts'
 import { deliveryOf as amqpDelivery } from './protocols/amqp/mapping.ts'
-import { deliveryOf as amqp10Delivery } from './protocols/amqp10/mapping.ts'
+import { deliveryOf as amqp10Delivery, SentMessage } from './protocols/amqp10/mapping.ts'
 
 const BODY = Buffer.from('body')
 
@@ -29,6 +29,24 @@ describe.each([
     const by = { nowMs: 1, typed: () => undefined, isAnnotated: true, isStream: true }
     expect(amqp10Delivery(received, by)).toContainEqual(BODY)
   })
+})
+
+test.each([
+  ['are no message', ['address', 'delivery'], 'dead'],
+  ['stand where no broker puts them', [], '005377a104'],
+])("sections of AMQP 1.0 in a stream's record are left out when they %s", (_why, names, hex) => {
+  const native = Buffer.concat([Buffer.alloc(18), Buffer.from(hex, 'hex')])
+  // The number of bytes that come before the payload.
+  native[7] = hex.length / 2
+  const before = names.map((name) => [name, Buffer.alloc(0)] as const)
+  const headers = [...before, ['amqp10-properties', native] as const]
+  const record = { timestamp: 1, key: null, value: BODY, headers }
+  const receipt = { queueId: 1, queue: 's', level: 0, offset: 0, lease: { epoch: 0, number: 0 } }
+  const received = { receipt, record, sequence: 0, deliveries: 1, firstDeliveredAtMs: 0 }
+  const by = { nowMs: 1, typed: () => undefined, isAnnotated: true, isStream: true }
+  const got = new SentMessage(Buffer.concat(amqp10Delivery(received, by)))
+  expect(got.properties.creationTime).toBe(1)
+  expect(got.bytes.subarray(got.sections.payload.start)).toEqual(BODY)
 })
 
 test('properties that their protocol cannot read are left out', () => {

@@ -474,7 +474,24 @@ export interface DeliveredFrom {
 
 export function deliveryOf(message: Received, by: DeliveredFrom): Pieces {
   if (!by.isStream) return trustedDelivery(message, by)
-  return readUntrusted(message.record, (record) => trustedDelivery({ ...message, record }, by))
+  return readUntrusted(message.record, (record) => {
+    const pieces = trustedDelivery({ ...message, record }, by)
+    if (headerOf(record, NATIVE) !== undefined) checkNative(record, pieces)
+    return pieces
+  })
+}
+
+/**
+ * Throws DecodeError for sections that a producer of Kafka has made up. A client that cannot read a message loses its
+ * connection, and in a stream it would meet the message again each time.
+ */
+function checkNative({ headers }: Received['record'], pieces: Pieces): void {
+  const isAsBrokersWrite = headers[0]?.[0] === HEADER.address && headers[2]?.[0] === NATIVE
+  if (!isAsBrokersWrite) throw new DecodeError('no broker has written these sections')
+  const whole = Buffer.concat(pieces)
+  const sections = sectionsOf(whole)
+  headerIn(whole, sections.header)
+  propertiesIn(whole, sections.properties)
 }
 
 function trustedDelivery(message: Received, by: DeliveredFrom): Pieces {
