@@ -245,6 +245,19 @@ describe('a link', () => {
     expect(bench.broker.queues.get('DLQ')).toBeDefined()
   })
 
+  test.each([
+    [['topic'], ['topic', 'shared']],
+    [['topic', 'shared'], ['topic']],
+  ])('to a durable subscription of %j is refused with %j', async (first, second) => {
+    const client = await bench.client()
+    await client.receiver(0, { ...address('news'), durable: 2, capabilities: first })
+    const { id } = bench.broker.queues.get('test.r0') ?? {}
+    await client.ask({ name: 'detach', handle: 0 }, 'detach')
+    await client.receiver(0, { ...address('sports'), durable: 2, capabilities: second }, 0)
+    expect(client.take('detach')).toMatchObject([{ error: { condition: 'amqp:not-allowed' } }])
+    expect(bench.broker.queues.get('test.r0')?.id).toBe(id)
+  })
+
   test('of the same name takes the place of the one before [AMQP 1.0 2.6.1]', async () => {
     const client = await bench.client()
     await client.receiver(0, address('q'))

@@ -171,7 +171,7 @@ async function subscription(endpoint: Endpoint, wanted: Wanted): Promise<Resolve
   const how = { isShared, isGlobal, isDurable }
   const queue = subscriptionNameOf(endpoint, attach.linkName ?? '', how)
   const lifetime = { exclusiveTo: undefined, untilUnused: true, idleMs: undefined }
-  await keep(endpoint, { queue, kept, lifetime: isDurable ? undefined : lifetime })
+  await keep(endpoint, { queue, kept, isShared, lifetime: isDurable ? undefined : lifetime })
   return { ...what, queue, ends: isDurable ? 'when-closed' : 'never' }
 }
 
@@ -198,14 +198,21 @@ async function keep(
   given: {
     readonly queue: string
     readonly kept: Kept
+    readonly isShared: boolean
     readonly lifetime: QueueLifetime | undefined
   },
 ): Promise<void> {
   const { queue, kept, lifetime } = given
+  const sharing = given.isShared ? 'shared' : 'unshared'
   const { queues } = endpoint.services
   const before = queues.get(queue, endpoint.tenant)
   if (before !== undefined) {
     checkOwner(endpoint, before)
+    // Brokers before did not note it. [Jakarta Messaging 3.1 sections 8.3.3 and 8.3.4]
+    const was = before.dialects[PROTOCOL]?.['sharing'] ?? sharing
+    if (was !== sharing) {
+      throw new Amqp10Error('amqp:not-allowed', `the subscription '${queue}' is ${was}`)
+    }
     if (isSame(before, kept)) {
       // Its maker may have died before it was bound.
       await bind(endpoint, queue, kept)
@@ -213,7 +220,7 @@ async function keep(
     }
     await retire(endpoint, queue)
   }
-  const dialects = { [PROTOCOL]: { ...kept } }
+  const dialects = { [PROTOCOL]: { ...kept, sharing } }
   const usual = lifetime === undefined ? await keptPolicy(endpoint) : JMS_POLICY
   const policy = { ...usual, selector: kept.selector === '' ? undefined : kept.selector }
   await makeQueue(endpoint, queue, { policy, dialects, ...(lifetime && { lifetime }) })
