@@ -2,6 +2,7 @@
 
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { BrokerError } from '../../core/errors.ts'
+import { headerOf } from '../../core/queues/headers.ts'
 import {
   AMQP_HEADER,
   Amqp10Bench,
@@ -10,6 +11,7 @@ import {
 } from '../../testing/amqp10-fixtures.ts'
 import { settle } from '../../testing/virtual-clock.ts'
 import { TRANSACTION_MS } from './limits.ts'
+import { routingOf } from './mapping.ts'
 import { type Composite, Role } from './packets.ts'
 
 let bench: Amqp10Bench
@@ -94,6 +96,29 @@ describe('a link', () => {
     transfer(client, 0, messageOf('x'))
     await settle()
     expect(client.take('disposition')).toMatchObject([{ state: refused[0] }])
+  })
+
+  test('routes by the keys of x-cc too, if its user may use each', async () => {
+    const exchanges = { 'amq.topic': { write: '^mine', read: '^mine' } }
+    bench.resources.set('topic-permission', 'anonymous', { exchanges }, 'default')
+    const client = await bench.client()
+    await client.receiver(1, address('/exchanges/amq.topic/mine.b'), 0)
+    await client.sender(0, '/exchanges/amq.topic/mine.a')
+    // Annotations with `x-cc`: a list of the one text, and the text alone.
+    const copied = (key: string, head = 'c11202a304782d6363c00901a106') =>
+      Buffer.concat([Buffer.from(`005372${head}`, 'hex'), Buffer.from(key), messageOf('m')])
+    transfer(client, 0, copied('mine.b'))
+    transfer(client, 1, copied('others'))
+    transfer(client, 2, copied('mine.b', 'c10f02a304782d6363a106'))
+    await settle()
+    expect(client.take('disposition').map(({ state }) => state)).toMatchObject([
+      { name: 'accepted' },
+      { error: { condition: 'amqp:unauthorized-access' } },
+      { error: { condition: 'amqp:invalid-field' } },
+    ])
+    const stored = [...bench.broker.all].flatMap(({ ready }) => ready)
+    const natives = stored.flatMap(({ record }) => headerOf(record, 'amqp10-properties') ?? [])
+    expect(natives.map(routingOf)).toMatchObject([{ routingKeys: ['mine.a', 'mine.b'] }])
   })
 
   test('carries a message unchanged, and settles what the client accepts', async () => {

@@ -259,13 +259,26 @@ export function placeOf(native: Uint8Array): Place {
 /** By which exchanges route a message again. */
 export function routingOf(native: Uint8Array): Omit<RoutingRequest, 'exchange'> {
   const parts = split(native)
+  // Looking for the name costs far less than decoding the annotations.
+  const copies = parts.kept.includes(COPIES) ? copiesIn(readingOf(parts).annotations) : undefined
   return {
-    routingKeys: [parts.to().routingKey],
+    routingKeys: [parts.to().routingKey, ...(copies ?? [])],
     headers: () => {
       const { annotations, applicationProperties } = readingOf(parts)
       return routedBy(annotations, applicationProperties())
     },
   }
+}
+
+const COPIES = 'x-cc'
+const NO_KEYS: readonly string[] = []
+
+/** Further routing keys, as RabbitMQ takes them. Undefined: the annotation is no list of texts. */
+export function copiesIn(annotations: Fields): readonly string[] | undefined {
+  const given = annotations.get(COPIES)
+  if (given === undefined) return NO_KEYS
+  const keys = plainOf(given)
+  return Array.isArray(keys) && keys.every((key) => typeof key === 'string') ? keys : undefined
 }
 
 /** RabbitMQ's clients give headers that begin with `x-`, such as `x-delay`, as annotations. */

@@ -13,7 +13,7 @@ import {
 import type { Place } from './annotations.ts'
 import type { Endpoint } from './endpoint.ts'
 import { Amqp10Error } from './errors.ts'
-import { plainOf, routedBy, type SentMessage } from './mapping.ts'
+import { copiesIn, plainOf, routedBy, type SentMessage } from './mapping.ts'
 import type { CompositeOf } from './packets.ts'
 import { authorize, ensureQueue, existingQueue, makeOwnQueue, refused } from './queues.ts'
 
@@ -86,8 +86,13 @@ function placeOf(endpoint: Endpoint, node: Node, subject: string | undefined): P
   if (node.kind === 'queue') to = { exchange: '', routingKey: node.name }
   else if (node.kind === 'topic') to = { exchange: TOPICS, routingKey: node.key }
   else to = { exchange: node.name, routingKey: node.key ?? subject ?? '' }
-  if (mayPublish(endpoint, to.exchange, to.routingKey) && mayUseKey(endpoint, 'write', to))
-    return to
+  checkWrite(endpoint, to)
+  return to
+}
+
+/** Throws Amqp10Error. */
+function checkWrite(endpoint: Endpoint, to: Place): void {
+  if (mayPublish(endpoint, to.exchange, to.routingKey) && mayUseKey(endpoint, 'write', to)) return
   throw refused(endpoint, 'write', `exchange '${to.exchange}' with key '${to.routingKey}'`)
 }
 
@@ -95,9 +100,12 @@ function placeOf(endpoint: Endpoint, node: Node, subject: string | undefined): P
 export function route(endpoint: Endpoint, node: Node, sent: SentMessage): Routed {
   const { services, tenant } = endpoint
   const to = placeOf(endpoint, node, sent.properties.subject)
+  const copies = copiesIn(sent.annotations)
+  if (copies === undefined) throw new Amqp10Error('amqp:invalid-field', 'x-cc is no list of texts')
+  for (const routingKey of copies) checkWrite(endpoint, { exchange: to.exchange, routingKey })
   const request = {
     exchange: to.exchange,
-    routingKeys: [to.routingKey],
+    routingKeys: [to.routingKey, ...copies],
     headers: () => routedBy(sent.annotations, sent.applicationProperties),
   }
   const routing = services.exchanges.route(request, tenant)
