@@ -7,6 +7,7 @@ import {
   AMQP_HEADER,
   Amqp10Bench,
   type Amqp10Client,
+  frameOf,
   messageOf,
 } from '../../testing/amqp10-fixtures.ts'
 import { settle } from '../../testing/virtual-clock.ts'
@@ -62,6 +63,14 @@ describe('a connection', () => {
     const [open] = second.take('open')
     expect(open?.properties?.has('amqp:connection-establishment-failed')).toBe(true)
     expect(second.take('close')).toMatchObject([{ error: { condition: 'amqp:invalid-field' } }])
+  })
+
+  test('is sent one close, whatever follows that of the client [AMQP 1.0 2.4.3]', async () => {
+    const client = await bench.client()
+    client.raw(frameOf(0, { name: 'close' }), frameOf(0, { name: 'end' }))
+    await settle()
+    expect(client.take('close').map(({ error }) => error)).toEqual([undefined])
+    expect(client.isClosed).toBe(true)
   })
 
   test('ends when a frame cannot be read', async () => {

@@ -4,7 +4,8 @@
  *
  *   new ── SASL header ──► sasl ── outcome ──► secured ── AMQP header ──► opening ── open ──► open
  *   new ── AMQP header, where anybody may come in ──► opening
- *   any ── close of the client ──► closed      any ── an error, or ours ──► closing ── close ──► closed
+ *   any ── close of the client ──► closing ── our close ──► closed
+ *   any ── an error, or ours ──► closing ── close ──► closed
  */
 
 import type { Exchanges } from '../../core/exchanges/exchanges.ts'
@@ -396,9 +397,11 @@ export class Endpoint implements FrameTaker {
   async #closeFor(): Promise<void> {
     const isAnswer = this.state === 'closing'
     this.#isLeaving = true
+    // An error, or the broker's stop, must not send a `close` of its own while this one is waited for.
+    this.state = 'closing'
     if (!isAnswer) for (const session of this.#sessions.values()) session.flush()
     await this.end()
-    if (this.state === 'closed') return
+    if ((this.state as EndpointState) === 'closed') return
     if (!isAnswer) this.send(0, { name: 'close' })
     this.finish()
   }
