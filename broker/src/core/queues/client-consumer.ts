@@ -339,7 +339,7 @@ export class ClientConsumer implements QueueConsumer {
 
   get #wantedLimit(): number {
     const isHeldUp = this.#isPaused && this.#draining === undefined
-    return this.#received + (isHeldUp ? 0 : Math.min(this.#credit, this.#window))
+    return this.#received + (isHeldUp ? 0 : Math.max(0, Math.min(this.#credit, this.#window)))
   }
 
   #tell(): void {

@@ -57,6 +57,19 @@ describe.each(['a', 'b'])('consume with the queue at %s and the consumer at a', 
     expect(probe.messages.map(({ deliveries }) => deliveries)).toEqual([1, 1, 1, 1])
   })
 
+  test('credit can be taken back, also more than is left', async () => {
+    const queue = await queueAt(owner)
+    const probe = await ConsumerProbe.open(a, { queue, credit: 3 })
+    probe.consumer.addCredit(-4)
+    await settle()
+    await sendTo(a, queue, '1', '2')
+    await settle()
+    expect(probe.values).toEqual([])
+    probe.consumer.addCredit(2)
+    await settle()
+    expect(probe.values).toEqual(['1'])
+  })
+
   test('settle takes out what is accepted, and gives the rest again', async () => {
     const queue = await queueAt(owner)
     await sendTo(a, queue, '1', '2', '3')

@@ -81,7 +81,7 @@ export interface Drained {
 }
 
 export interface QueueConsumer {
-  /** More messages may be pushed. Settling gives no credit by itself. */
+  /** More messages may be pushed, or fewer: those under way still come. Settling gives no credit by itself. */
   addCredit(credit: number): void
   /**
    * The socket is full: `pause`. It has drained: `resume`. While it is paused only what is under way comes, 1,000 messages

@@ -233,6 +233,41 @@ describe('a link', () => {
     expect(client.take('flow').at(-1)).toMatchObject({ handle: 1, available: 3 })
   })
 
+  /** A link whose messages come settled, with credit for ten. */
+  async function presettled(client: Amqp10Client): Promise<void> {
+    const source = { name: 'source', ...address('q') } as const
+    const attach = { linkName: 'r', handle: 1, role: Role.receiver, sndSettleMode: 1, source }
+    await client.ask({ name: 'attach', ...attach }, 'attach')
+    client.flow(1, { deliveryCount: 0, linkCredit: 10 })
+  }
+
+  test('leaves messages in the queue when its credit is lowered [AMQP 1.0 2.6.7]', async () => {
+    const client = await bench.client()
+    await client.sender(0, 'q')
+    await presettled(client)
+    client.flow(1, { deliveryCount: 0, linkCredit: 1 })
+    for (const id of [0, 1, 2]) transfer(client, id, messageOf('m'))
+    await settle()
+    expect(client.take('transfer')).toHaveLength(1)
+    expect(bench.broker.queue('q')?.ready).toHaveLength(2)
+  })
+
+  test('keeps a settled message that was under way until there is credit again', async () => {
+    const client = await bench.client()
+    await client.sender(0, 'q')
+    await presettled(client)
+    // The owner has not heard of it yet.
+    const [consumer] = bench.broker.queue('q')?.consumers ?? []
+    if (consumer !== undefined) vi.spyOn(consumer, 'addCredit').mockReturnValue()
+    client.flow(1, { deliveryCount: 0, linkCredit: 0 })
+    transfer(client, 0, messageOf('m'))
+    await settle()
+    expect(client.take('transfer')).toEqual([])
+    client.flow(1, { deliveryCount: 0, linkCredit: 1 })
+    await settle()
+    expect(client.take('transfer')).toHaveLength(1)
+  })
+
   test('answers a drain when nothing is left [AMQP 1.0 2.6.7]', async () => {
     const client = await bench.client()
     await client.receiver(0, address('q'), 0)

@@ -23,6 +23,8 @@ export class SendingLink extends Link implements DeliveringLink {
   #resolved: ResolvedSource | undefined
   /** Deliveries that the client has from a link before, and is to be told of again. */
   #resumed: Received[] = []
+  /** Settled messages that were under way when the client took its credit back: the queue has them no more. */
+  readonly #surplus: Received[] = []
   /** The time in which it may come for its deliveries, ms. */
   #keptMs = 0
   #consumer: QueueConsumer | undefined
@@ -35,8 +37,6 @@ export class SendingLink extends Link implements DeliveringLink {
   #given = 0
   #deliveryCount = 0
   #unsettled = 0
-  #isSlow = false
-  #isPaused = false
   /** The client's last word while the queue is drained. */
   #later: CompositeOf<'flow'> | undefined
   #isDraining = false
@@ -120,6 +120,7 @@ export class SendingLink extends Link implements DeliveringLink {
     // [AMQP 1.0 section 2.6.7]
     this.#credit = Math.max(0, (deliveryCount + linkCredit - this.#deliveryCount) | 0)
     for (const message of this.#resumed.splice(0, this.#credit)) this.#deliver(message, true)
+    for (const message of this.#surplus.splice(0, this.#credit)) this.#deliver(message, false)
     this.#grant()
     if (drain) this.#drain()
     else if (echo) void this.#echo()
@@ -149,28 +150,17 @@ export class SendingLink extends Link implements DeliveringLink {
     })
   }
 
-  /** The queue may push what the client takes. */
+  /** The queue may push what the client takes, which can be less than before. */
   #grant(): void {
     const more = this.#credit - this.#given
-    if (more > 0) {
-      this.#given += more
-      this.#consumer?.addCredit(more)
-    }
-    this.#holdBack()
-  }
-
-  /** Credit that the queue has cannot be taken back, but it can wait. */
-  #holdBack(): void {
-    const isPaused = this.#isSlow || (this.#credit === 0 && this.#given > 0)
-    if (isPaused === this.#isPaused) return
-    this.#isPaused = isPaused
-    if (isPaused) this.#consumer?.pause()
-    else this.#consumer?.resume()
+    if (more === 0) return
+    this.#given += more
+    this.#consumer?.addCredit(more)
   }
 
   override pause(on: boolean): void {
-    this.#isSlow = on
-    this.#holdBack()
+    if (on) this.#consumer?.pause()
+    else this.#consumer?.resume()
   }
 
   #drain(): void {
@@ -204,9 +194,10 @@ export class SendingLink extends Link implements DeliveringLink {
 
   #take(message: Received): void {
     this.#given--
-    if (this.#credit === 0 && !this.#isSettled) {
+    if (this.#credit === 0) {
       // The client has taken its credit back.
-      this.#consumer?.settle([message], outcomeOf(RELEASED))
+      if (this.#isSettled) this.#surplus.push(message)
+      else this.#consumer?.settle([message], outcomeOf(RELEASED))
       return
     }
     if (!this.#isSettled) this.#unsettled++
