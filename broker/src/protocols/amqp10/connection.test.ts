@@ -327,6 +327,53 @@ describe('a link', () => {
     expect(bench.broker.queues.get('test.r0')?.id).toBe(id)
   })
 
+  test.each([
+    { name: 'detach', handle: 1, closed: true },
+    { name: 'end' },
+    { name: 'close' },
+    {
+      name: 'attach',
+      linkName: 'r1',
+      handle: 2,
+      role: true,
+      source: { name: 'source', ...address('q') },
+    },
+  ] as const)('gives back what waits for the window of its session at $name', async (last) => {
+    const client = await bench.client()
+    await client.sender(0, 'q')
+    for (const id of [0, 1, 2]) transfer(client, id, messageOf('m'))
+    await client.receiver(1, address('q'), 0)
+    client.flow(1, { deliveryCount: 0, linkCredit: 3, incomingWindow: 1 })
+    client.send(last)
+    await settle()
+    expect(client.take('transfer')).toHaveLength(1)
+    expect(bench.broker.queue('q')?.ready).toHaveLength(3)
+  })
+
+  test('that is stolen before it is attached is answered before it is detached', async () => {
+    const client = await bench.client()
+    const source = { name: 'source', ...address('q') } as const
+    const attach = { name: 'attach', linkName: 'r', role: true, source } as const
+    client.answers.length = 0
+    client.raw(frameOf(0, { ...attach, handle: 0 }), frameOf(0, { ...attach, handle: 1 }))
+    await settle()
+    expect(client.answers.map(({ said }) => said)).toMatchObject([
+      { name: 'attach', handle: 0 },
+      { name: 'detach', handle: 0, error: { condition: 'amqp:link:stolen' } },
+      { name: 'attach', handle: 1 },
+    ])
+  })
+
+  test('that is refused when the client has detached it already frees its handle', async () => {
+    const client = await bench.client()
+    const source = { name: 'source', ...address('/queues/none') } as const
+    const attach = { name: 'attach', linkName: 'r', handle: 0, role: true, source } as const
+    client.raw(frameOf(0, attach), frameOf(0, { name: 'detach', handle: 0, closed: true }))
+    await settle()
+    await client.sender(0, 'q')
+    expect(client.take('end')).toEqual([])
+  })
+
   test('of the same name takes the place of the one before [AMQP 1.0 2.6.1]', async () => {
     const client = await bench.client()
     await client.receiver(0, address('q'))

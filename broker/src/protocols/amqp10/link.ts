@@ -20,6 +20,10 @@ export abstract class Link {
   #state: 'attaching' | 'attached' | 'gone' = 'attaching'
   /** Frames that came before it was attached. */
   #early: (() => void)[] = []
+  /** The client has detached it before it was attached. */
+  #isLeft = false
+  /** We have detached it with an error: no frame of it may follow. */
+  isCutOff = false
 
   constructor(session: Session, attach: CompositeOf<'attach'>) {
     this.session = session
@@ -51,7 +55,7 @@ export abstract class Link {
   start(): void {
     this.open().then(
       (told) => this.#attached(told),
-      (error: unknown) => this.#refuse(error),
+      (error: unknown) => this.detach(error),
     )
   }
 
@@ -71,14 +75,6 @@ export abstract class Link {
     for (const run of this.#early.splice(0)) run()
   }
 
-  /** The client learns from a link without an end that there is none, and then why. [AMQP 1.0 section 2.6.3] */
-  #refuse(thrown: unknown): void {
-    if (this.#state === 'gone') return
-    const error = this.#errorOf(thrown)
-    this.#answer(this.role ? { initialDeliveryCount: 0 } : {})
-    this.detach(error)
-  }
-
   #errorOf(thrown: unknown): Amqp10Error {
     const known = asAmqp10Error(thrown)
     if (known !== undefined) return known
@@ -92,8 +88,12 @@ export abstract class Link {
   detach(thrown: unknown): void {
     if (this.#state === 'gone') return
     const error = this.#errorOf(thrown).asComposite
+    // The client learns from a link without an end that there is none, and then why. [AMQP 1.0 section 2.6.3]
+    if (this.#state === 'attaching') this.#answer(this.role ? { initialDeliveryCount: 0 } : {})
+    this.isCutOff = true
     this.session.flush()
     this.session.send({ name: 'detach', handle: this.handle, closed: true, error })
+    if (this.#isLeft) this.session.links.delete(this.handle)
     this.#over({ isOrderly: true, isClosed: false })
   }
 
@@ -101,6 +101,7 @@ export abstract class Link {
   detached(isClosed: boolean): void {
     const { session, handle } = this
     if (this.#state === 'attaching') {
+      this.#isLeft = true
       this.#early.push(() => this.detached(isClosed))
       return
     }

@@ -145,6 +145,7 @@ export class SendingLink extends Link implements DeliveringLink {
     const { handle } = this
     const { session } = this
     session.afterDeliveries(() => {
+      if (this.isGone) return
       const told = { deliveryCount: this.#deliveryCount, linkCredit: this.#credit, available }
       session.flow({ handle, ...told, drain })
     })
@@ -220,7 +221,7 @@ export class SendingLink extends Link implements DeliveringLink {
     if (message.deliveries > 1) services.counts.redelivered++
     this.session.deliver({
       resume,
-      handle: this.handle,
+      link: this,
       deliveryTag: tagOf(message),
       pieces: deliveryOf(message, {
         nowMs: services.clock.wallMs(),
@@ -273,7 +274,9 @@ export class SendingLink extends Link implements DeliveringLink {
       unsettled.delete(id)
       left.push(message)
     }
-    return left
+    // Settled messages are nowhere else: a client that detaches gets them before the answer.
+    const isOwed = this.#isSettled && !this.isCutOff
+    return isOwed ? left : [...left, ...this.session.withdraw(this)]
   }
 }
 

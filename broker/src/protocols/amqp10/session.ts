@@ -32,7 +32,7 @@ export interface DeliveringLink extends Link {
 }
 
 interface Outgoing {
-  readonly handle: number
+  readonly link: Link
   readonly deliveryTag: Buffer
   /** The part of the message that is not written yet. */
   pieces: Pieces
@@ -187,7 +187,20 @@ export class Session {
 
   /** In the order of the calls. */
   deliver(outgoing: Outgoing): void {
+    if (this.#isEnded || outgoing.link.isCutOff) return
     if (this.#waiting.length > 0 || !this.#write(outgoing)) this.#waiting.push(outgoing)
+  }
+
+  /** Forgets the link's messages that wait for the client's window. Returns those that `unsettled` does not have yet. */
+  withdraw(link: Link): Received[] {
+    const unsent: Received[] = []
+    this.#waiting = this.#waiting.filter((next) => {
+      if (typeof next === 'function' || next.link !== link) return true
+      if (next.deliveryId === undefined && next.delivery) unsent.push(next.delivery.message)
+      return false
+    })
+    if (!this.#isEnded) this.#goOn()
+    return unsent
   }
 
   /** Runs behind everything that is delivered already. */
@@ -222,7 +235,7 @@ export class Session {
       }
     }
     const frame = this.#frame
-    frame.handle = outgoing.handle
+    frame.handle = outgoing.link.handle
     frame.deliveryId = outgoing.deliveryId
     frame.deliveryTag = outgoing.deliveryTag
     frame.settled = outgoing.delivery === undefined
@@ -309,8 +322,8 @@ export class Session {
   end(isOrderly: boolean): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    this.#waiting = []
     for (const link of [...this.links.values()]) link.lost(isOrderly)
+    this.#waiting = []
     this.links.clear()
     this.unsettled.clear()
   }

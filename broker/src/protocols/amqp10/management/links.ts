@@ -56,8 +56,7 @@ export class ManagementAnswers extends Link {
       this.#credit--
       const deliveryTag = Buffer.alloc(4)
       deliveryTag.writeUInt32BE(this.#deliveryCount++)
-      const { handle } = this
-      this.session.deliver({ handle, deliveryTag, pieces: [message], delivery: undefined })
+      this.session.deliver({ link: this, deliveryTag, pieces: [message], delivery: undefined })
     }
   }
 
