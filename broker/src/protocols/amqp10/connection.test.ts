@@ -13,7 +13,7 @@ import {
 import { settle } from '../../testing/virtual-clock.ts'
 import { TRANSACTION_MS } from './limits.ts'
 import { routingOf } from './mapping.ts'
-import { type Composite, Role } from './packets.ts'
+import { type Composite, FrameType, Role } from './packets.ts'
 
 let bench: Amqp10Bench
 
@@ -54,6 +54,14 @@ describe('a connection', () => {
     const client = bench.connect(AMQP_HEADER)
     await settle()
     expect(client.headers).toEqual([AMQP_HEADER])
+  })
+
+  test('is asked for its credentials when it begins PLAIN without them [RFC 4422 5]', async () => {
+    const client = bench.connect()
+    await settle()
+    client.raw(frameOf(0, { name: 'saslInit', mechanism: 'PLAIN' }, { type: FrameType.sasl }))
+    await settle()
+    expect(client.take('saslChallenge')).toMatchObject([{ challenge: Buffer.alloc(0) }])
   })
 
   test('ends with a condition when its container id is taken', async () => {

@@ -29,6 +29,8 @@ export type Answer =
   | { readonly kind: 'refused' }
 
 const REFUSED: Answer = { kind: 'refused' }
+/** Mechanisms in which the client need not say anything. */
+const UNSAID = ['EXTERNAL', 'ANONYMOUS']
 
 export class ClientIdentity extends Visitor {
   protected override readonly picksTenant = true
@@ -58,6 +60,9 @@ export class ClientIdentity extends Visitor {
       const { id: clientId, peer } = this.#visit
       const method = this.#methods().find(({ name }) => name === mechanism)
       this.#exchange = method?.begin({ clientId, address: peer.address })
+      // A client that begins without its first words is asked for them. [RFC 4422 section 5]
+      const isAsked = method !== undefined && data === undefined && !UNSAID.includes(mechanism)
+      if (isAsked) return { kind: 'challenge', data: Buffer.alloc(0) }
     }
     const exchange = this.#exchange
     if (exchange === undefined) return this.#refuse('the mechanism is not offered')
