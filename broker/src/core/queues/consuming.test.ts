@@ -1,3 +1,5 @@
+// Long, and one idea: what a consumer is promised, wherever its queue is and whoever owns it next.
+
 import { createMemoryStorage } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { ConsumerProbe, sendTo } from '../../testing/consumer-probe.ts'
