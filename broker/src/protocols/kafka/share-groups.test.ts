@@ -45,6 +45,11 @@ async function beat(memberId: string, memberEpoch: number, names: string[] | nul
   })
 }
 
+/** Different names, each within the limit of a string, of about so many characters in all. */
+function namesOf(character: string, length: number): string[] {
+  return Array.from({ length: length / 30_000 }, (_, at) => `${at}`.padEnd(30_000, character))
+}
+
 type Acks = RequestOf<
   typeof SHARE_FETCH
 >['topics'][number]['partitions'][number]['acknowledgementBatches']
@@ -131,17 +136,17 @@ describe('members', () => {
   })
 
   test('have a bound for what they say of themselves', async () => {
-    const name = 'x'.repeat(GROUP_BYTES_MAX * 0.6)
-    expect(await beat('a', 0, [name])).toMatchObject({ errorCode: 0 })
-    expect(await beat('b', 0, [name])).toMatchObject({ errorCode: ERROR.GROUP_MAX_SIZE_REACHED })
+    const names = namesOf('x', GROUP_BYTES_MAX * 0.6)
+    expect(await beat('a', 0, names)).toMatchObject({ errorCode: 0 })
+    expect(await beat('b', 0, names)).toMatchObject({ errorCode: ERROR.GROUP_MAX_SIZE_REACHED })
     expect(await beat('a', -1)).toMatchObject({ errorCode: 0 })
-    expect(await beat('b', 0, [name])).toMatchObject({ errorCode: 0 })
+    expect(await beat('b', 0, names)).toMatchObject({ errorCode: 0 })
   })
 
   test('are told for good that their group is too large to be kept', async () => {
     // Each character has six where it is stored.
-    const name = '\u0001'.repeat(9_000_000)
-    expect(await beat('a', 0, [name])).toMatchObject({ errorCode: ERROR.GROUP_MAX_SIZE_REACHED })
+    const names = namesOf('\u0001', 9_000_000)
+    expect(await beat('a', 0, names)).toMatchObject({ errorCode: ERROR.GROUP_MAX_SIZE_REACHED })
     expect(bench.logs.errors).toEqual([])
   })
 

@@ -130,16 +130,22 @@ function notNull<T>(type: WireType<T | null>, absent: T, nullFrom: number): Wire
   }
 }
 
+/** Kafka's own programs refuse a longer string, also where a compact length could say more. */
+const STRING_BYTES_MAX = 0x7fff
+
 const anyString: WireType<string | null> = {
   bytesMin: lengthBytes(2),
   absent: null,
   read: (input) => {
     const length = readLength(input, 2)
+    if (length > STRING_BYTES_MAX) throw new MalformedError(`a string of ${length} bytes`)
     return length < 0 ? null : input.reader.view(length).toString('utf8')
   },
   write: (output, value) => {
-    writeLength(output, 2, value === null ? -1 : Buffer.byteLength(value))
-    if (value !== null) output.writer.bytes(Buffer.from(value))
+    // An error message that quotes a long name is cut, or the client could not read the answer at all.
+    const content = value === null ? null : Buffer.from(value).subarray(0, STRING_BYTES_MAX)
+    writeLength(output, 2, content?.length ?? -1)
+    if (content !== null) output.writer.bytes(content)
   },
 }
 

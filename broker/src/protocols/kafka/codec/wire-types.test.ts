@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest'
+import { ByteReader } from '../../shared/byte-reader.ts'
+import { bytes, decode, encode, MalformedError, string } from './wire-types.ts'
+
+test.each([false, true])('a text too long for any client is cut; flexible: %s', (flexible) => {
+  const form = { version: 0, flexible }
+  const written = encode(string, 'x'.repeat(40_000), form)
+  expect(decode(string, new ByteReader(written), form)).toBe('x'.repeat(32_767))
+})
+
+test('a compact string of more than 32,767 bytes is malformed, as for Kafka', () => {
+  const form = { version: 0, flexible: true }
+  const written = encode(bytes, Buffer.alloc(32_768, 'x'), form)
+  expect(() => decode(string, new ByteReader(written), form)).toThrow(MalformedError)
+})
