@@ -1,6 +1,9 @@
 /** Topics as any broker can tell of them: what is committed, whoever owns it; rates where they are known. */
 import {
+  attributes,
   baseOffset,
+  batchAttribute,
+  nextOffset,
   openRecordBatch,
   RecordBatchError,
   type StorageAdapter,
@@ -68,7 +71,10 @@ export class TopicReader {
     return partitions
   }
 
-  /** Records from the offset on, no more than `recordsMax`. Throws NOT_FOUND. */
+  /**
+   * Records from the offset on, no more than `recordsMax`, as Kafka's `read_uncommitted` shows them: those of aborted
+   * transactions too, but no markers. Throws NOT_FOUND.
+   */
   async read(
     { tenant, name, partition }: { tenant: string; name: string; partition: number },
     fromOffset: number,
@@ -88,7 +94,6 @@ export class TopicReader {
       const read = { ...place, fromOffset: next, bytesMax: READ_BYTES }
       const { batches, startOffset, endOffset } = await storage.read(read)
       for (const record of batches.flatMap(recordsOf)) {
-        next = record.offset + 1
         if (record.offset < fromOffset) continue
         // Records of protocols without addresses were sent to the topic itself.
         const address = fromRecord(record).message.address || topic.name
@@ -97,7 +102,10 @@ export class TopicReader {
         const isFull = records.length === recordsMax || bytes >= PAGE_BYTES
         if (isFull) return { records, startOffset, endOffset }
       }
-      if (batches.length === 0 || next >= endOffset) return { records, startOffset, endOffset }
+      // Compaction leaves batches that end behind their last record, or have none.
+      const last = batches.at(-1)
+      next = last === undefined ? endOffset : nextOffset(last)
+      if (next >= endOffset) return { records, startOffset, endOffset }
     }
   }
 
@@ -120,6 +128,7 @@ export class TopicReader {
 
 /** Throws REFUSED: of what a producer has compressed there may be more than can be looked at, or nothing that can. */
 function recordsOf(batch: Uint8Array): StoredRecord[] {
+  if (attributes(batch) & batchAttribute.control) return []
   try {
     return openRecordBatch(batch)
   } catch (error) {
