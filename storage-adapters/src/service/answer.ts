@@ -105,8 +105,9 @@ async function* readParts(
     if (!isWanted) return
     const part = { $case: 'read', value: { batches, ...ends } } as const
     yield { answer: part, bytes: itemOverheadBytes + pageBytes }
+    // A page that had room for all the rest was as full as it gets: the next batch would be read for nothing.
+    if (last === undefined || bytes + Math.max(left, pageBytes) >= bytesMax) return
     bytes += pageBytes
-    if (last === undefined || bytes >= bytesMax) return
     at = nextOffset(last)
     if (at >= ends.endOffset) return
   }
