@@ -10,6 +10,7 @@ import {
   batchAttribute,
   batchFieldAt,
   batchHeaderBytes,
+  lastOffsetDelta,
   maxTimestamp,
   RecordBatchError,
   recordCount,
@@ -146,12 +147,15 @@ export function decodeRecords(
   const firstTimestamp = baseTimestamp(batch)
   const appendTime =
     attributes(batch) & batchAttribute.logAppendTime ? maxTimestamp(batch) : undefined
+  // Only compaction leaves gaps. A producer's own numbers could lead a reader past the end of the log.
+  const hasGaps = recordCount(batch) <= lastOffsetDelta(batch)
   const records: StoredRecord[] = []
   for (let index = 0; index < count; index += 1) {
     const end = reader.recordEnd()
     reader.skipByte()
     const timestampDelta = reader.varint()
-    const offset = firstOffset + reader.varint()
+    const offsetDelta = reader.varint()
+    const offset = firstOffset + (hasGaps ? offsetDelta : index)
     const key = reader.bytesOrNull()
     const value = reader.bytesOrNull()
     const headers = reader.headers()

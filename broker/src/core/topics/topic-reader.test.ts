@@ -1,4 +1,9 @@
-import { encodeCompactedBatch, nextOffset, setBaseOffset } from '@robust/storage-adapters'
+import {
+  batchHeaderBytes,
+  encodeCompactedBatch,
+  nextOffset,
+  setBaseOffset,
+} from '@robust/storage-adapters'
 import { expect, test } from 'vitest'
 import { batchOf, recordOf } from '../../testing/log-fixtures.ts'
 import { encodeMarker } from '../logs/producers.ts'
@@ -43,4 +48,11 @@ test('batches whose last records, or all, were compacted away are read once', as
   expect(await offsetsIn([compacted(0, [1]), compacted(5, []), compacted(10, [12])])).toEqual([
     1, 12,
   ])
+})
+
+test('records are numbered by their place in the batch, whatever their producer has said', async () => {
+  const batch = Buffer.from(batchOf(['a=1', 'b=2']))
+  // The offset's delta follows the first record's length, attributes and time.
+  batch[batchHeaderBytes + 3] = 100
+  expect(await offsetsIn([batch])).toEqual([0, 1])
 })
