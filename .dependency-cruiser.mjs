@@ -65,6 +65,8 @@ const everywhere = [
         '^[^/]+/src/index\\.ts$',
         '^storage-adapters/src/conformance/describe-storage-adapter\\.ts$',
         '^raft/src/conformance/index\\.ts$',
+        // A client for tests of a whole cluster, made of the broker's own schemas.
+        '^broker/src/testing/kafka-fuzz\\.ts$',
         // How protocols describe themselves: the command line reads it at every start, and no server.
         '^broker/src/protocols\\.ts$',
         // An entry of its own, for who may not see the contracts.

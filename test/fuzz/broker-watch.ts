@@ -43,7 +43,7 @@ export async function watchBroker(cluster: TestCluster): Promise<BrokerWatch> {
       return most
     },
     faults: async () => {
-      const { stdout } = await cluster.robust('cluster', 'logs', 'broker-1')
+      const { stdout } = await cluster.robust('cluster', 'logs', 'broker-1', '--lines', '10000')
       return stdout.split('\n').filter((line) => FAULT.test(line))
     },
     lives: async () => (await pidOf()) === pid,
