@@ -19,11 +19,12 @@ export async function startAdminHttp(options: AdminHttpOptions): Promise<HttpSer
   const { config, nodeId, version, metadata, security, log, administration } = options
   const { resources } = metadata
   if (config.httpPort === undefined) return undefined
+  const calls = operatorCalls(options.operators)
   const others = new ClusterAdministration(metadata, {
     ...options,
     observe: observeCalls(options.rpc),
+    own: calls,
   })
-  const calls = operatorCalls(options.operators)
   const cluster: ClusterPort = {
     summary: () => summaryOf(options),
     inspect: (node) => others.inspect(node),

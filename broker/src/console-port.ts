@@ -78,7 +78,7 @@ function overviewOf(parts: Parts): Pick<ConsolePort, 'look' | 'events'> {
   const status = (): Promise<placementApi.StatusReply | undefined> => {
     underWay ??= placement
       .ask<placementApi.StatusReply>((client, done) =>
-        client.status({}, NO_METADATA, deadline(), done),
+        client.status({ withoutMetadata: true }, NO_METADATA, deadline(), done),
       )
       .catch(() => undefined)
       .finally(() => {
@@ -86,12 +86,22 @@ function overviewOf(parts: Parts): Pick<ConsolePort, 'look' | 'events'> {
       })
     return Promise.race([underWay, after(STATUS_MS)])
   }
+  /** Events are entries of the Raft log, so there are no new ones while its index stands still. */
+  let index: number | undefined
+  let indexOfEvents: number | undefined
   return {
-    look: async () => lookAt(parts, await status()),
+    look: async () => {
+      const now = await status()
+      index = now?.appliedIndex
+      return lookAt(parts, now)
+    },
     events: async (sequence) => {
+      const askedAt = index
+      if (askedAt !== undefined && askedAt === indexOfEvents) return []
       const { events } = await placement.ask<placementApi.EventsReply>((client, done) =>
         client.events({ after: sequence, limit: 0 }, NO_METADATA, deadline(), done),
       )
+      indexOfEvents = askedAt
       return events
     },
   }

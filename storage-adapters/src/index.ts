@@ -88,7 +88,7 @@ export {
 } from './transfer/backup-file.ts'
 export { checkByReads } from './transfer/check-by-reads.ts'
 export { decodeFrames, encodeFrames, type Frame } from './transfer/export-file.ts'
-export { ShardCopy } from './transfer/shard-copy.ts'
+export { type LentPart, readLent, ShardCopy } from './transfer/shard-copy.ts'
 export {
   exportFrames,
   type ImportOptions,

@@ -35,7 +35,7 @@ function unfinishedBytes(): number {
 
 test('backup create finishes while a client publishes and a broker dies', async () => {
   await robust('topic', 'create', 'numbers', '--partitions', '16', '--capture', 'n/#')
-  await robust('topic', 'create', 'ballast', '--partitions', '16', '--capture', 'ballast/#')
+  await robust('topic', 'create', 'ballast', '--partitions', '4', '--capture', 'ballast/#')
   await robust('queue', 'create', 'orders')
   await robust('queue', 'send', 'orders', 'one pizza')
   const away = await connect(cluster.mqttPort(1), SESSION)
@@ -53,11 +53,14 @@ test('backup create finishes while a client publishes and a broker dies', async 
       await mqtt.publishAsync(`n/${acknowledged.atEnd}`, `${acknowledged.atEnd}`, { qos: 1 })
     }
   })()
-  const made = cluster.robust('backup', 'create', file, '--rate', '1')
+  const made = cluster.robust('backup', 'create', file, '--rate', '1', '-o', 'json')
   await expect.poll(unfinishedBytes).toBeGreaterThan(100_000)
   acknowledged.atKill = acknowledged.atEnd
   await robust('cluster', 'kill', 'broker-2')
-  expect(await made).toMatchObject({ code: 0, stdout: expect.stringContaining('64 shards') })
+  const { code, stdout, stderr } = await made
+  expect(code, stderr).toBe(0)
+  expect(JSON.parse(stdout).shards).toBe(64)
+  expect(JSON.parse(stdout).directBytes).toBeGreaterThan(BALLAST * 50_000)
   isDone = true
   await publishing
   await end()

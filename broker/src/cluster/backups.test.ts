@@ -1,24 +1,31 @@
 import { control } from '@robust/proto'
-import { createMemoryStorage } from '@robust/storage-adapters'
+import { createMemoryStorage, setBaseOffset } from '@robust/storage-adapters'
 import { expect, test } from 'vitest'
 import { ShardWriter } from '../core/shard-writer.ts'
+import { batchOf } from '../testing/log-fixtures.ts'
 import { settle, VirtualClock } from '../testing/virtual-clock.ts'
 import { Backups } from './backups.ts'
 
-async function copiedShard() {
+async function copiedShard(storageUrl = 'robust://storage:1778') {
   const [storage, clock] = [createMemoryStorage(), new VirtualClock()]
   const onLost = () => undefined
   const writer = new ShardWriter({ shard: 3, epoch: 1, owner: 'b1/x', storage, clock, onLost })
   await writer.open()
-  const backups = new Backups({ hosted: { all: () => [{ writer }] }, storage, clock })
-  const ask = (step: 'COPY' | 'HOLD' | 'RELEASE') =>
-    backups.answer({ id: 'one', step: control.BackupStep[`BACKUP_STEP_${step}`] })
+  const backups = new Backups({ hosted: { all: () => [{ writer }] }, storage, clock, storageUrl })
+  const ask = (step: 'COPY' | 'HOLD' | 'RELEASE', more = {}) =>
+    backups.answer(
+      control.BackupRequest.fromPartial({
+        id: 'one',
+        ...more,
+        step: control.BackupStep[`BACKUP_STEP_${step}`],
+      }),
+    )
   const write = (key: string, bytes = 1) => {
     writer.put(key, new Uint8Array(bytes))
     return settle()
   }
   const [first] = (await ask('COPY')).shards
-  return { writer, clock, ask, write, first }
+  return { storage, writer, clock, ask, write, first }
 }
 
 test('Backups commit nothing between hold and release, and hand over all that came before', async () => {
@@ -47,4 +54,31 @@ test('Backups give up a copy that is not fetched, rather than fill the memory', 
   const { ask, write } = await copiedShard()
   for (let count = 0; count < 13; count++) await write('large', 8 * 1024 * 1024)
   await expect(ask('COPY')).rejects.toThrow('clients write faster')
+})
+
+/** Three batches, each larger than a page, and the first reply of a second backup. */
+async function longLog(storageUrl?: string) {
+  const { storage, writer, ask } = await copiedShard(storageUrl)
+  const operations = [0, 1, 2].map((expectedOffset) => {
+    const batch = batchOf([`k=${'v'.repeat(300_000)}`])
+    setBaseOffset(batch, expectedOffset)
+    return { kind: 'append', log: 'a', expectedOffset, batch } as const
+  })
+  await storage.commit({ shard: writer.shard, epoch: 1, commitNumber: 1, operations })
+  const copy = (borrowedUntil = 0) => ask('COPY', { id: 'two', borrows: true, borrowedUntil })
+  return { copy, first: await copy() }
+}
+
+test('Backups lend the rest of a long log, and send what the borrower has left', async () => {
+  const { copy, first } = await longLog()
+  expect(first).toMatchObject({ shards: [], loan: { log: 'a', fromOffset: 1, toOffset: 3 } })
+  expect(await copy(2)).toMatchObject({ readBytes: 0, loan: { fromOffset: 2 } })
+  const last = await copy(2)
+  expect(last).toMatchObject({ shards: [{ shard: 3 }], loan: undefined })
+  expect(Math.floor(last.readBytes / 300_000)).toBe(1)
+})
+
+test('Backups tell nobody the URL of Redis, which may hold a password', async () => {
+  const { first } = await longLog('redis://:secret@host:6379')
+  expect(first).toMatchObject({ shards: [{ shard: 3 }], loan: undefined })
 })

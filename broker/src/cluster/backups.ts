@@ -1,6 +1,7 @@
 /**
  * A broker's part in `robust backup create`. It copies its shards page by page between their commits and passes on what
- * is committed meanwhile. At the end all brokers hold their commits for an instant, which is the moment that the backup
+ * is committed meanwhile. It lends the bulk of long logs to a command that can read them from the storage node, which
+ * keeps those bytes out of its clients' way. At the end all brokers hold their commits for an instant, which is the moment that the backup
  * shows. The command drives every step, and nothing here waits long for a command that has died.
  */
 import { randomUUID } from 'node:crypto'
@@ -8,6 +9,7 @@ import { control } from '@robust/proto'
 import {
   type CopiedShard,
   encodeChange,
+  type LentPart,
   type Operation,
   ShardCopy,
   type StorageAdapter,
@@ -20,6 +22,8 @@ export interface BackupsOptions {
   readonly hosted: { all(): Iterable<{ readonly writer: ShardWriter }> }
   readonly storage: StorageAdapter
   readonly clock: Clock
+  /** Undefined: nothing is lent. */
+  readonly storageUrl?: string | undefined
 }
 
 /** A shard's writes wait while one of its pages is read. */
@@ -31,7 +35,12 @@ const UNFETCHED_BYTES_MAX = 96 * 1024 * 1024
 const HOLD_MS = 2_000
 const IDLE_MS = 30_000
 
-const NOTHING: control.BackupReply = { frames: new Uint8Array(0), readBytes: 0, shards: [] }
+const NOTHING: control.BackupReply = {
+  frames: new Uint8Array(0),
+  readBytes: 0,
+  shards: [],
+  loan: undefined,
+}
 
 export class Backups {
   readonly #options: BackupsOptions
@@ -42,12 +51,13 @@ export class Backups {
   }
 
   /** Rejects with a StorageError, or with REFUSED when the caller fetches more slowly than clients write. */
-  async answer({ id, step }: control.BackupRequest): Promise<control.BackupReply> {
+  async answer(request: control.BackupRequest): Promise<control.BackupReply> {
+    const { id, step } = request
     const known = this.#running.get(id)
     known?.idle.cancel()
     const backup = known?.backup ?? new Backup(this.#options)
     this.#running.set(id, { backup, idle: this.#options.clock.after(IDLE_MS, () => this.#end(id)) })
-    if (step === control.BackupStep.BACKUP_STEP_COPY) return backup.copy()
+    if (step === control.BackupStep.BACKUP_STEP_COPY) return backup.copy(request)
     if (step === control.BackupStep.BACKUP_STEP_HOLD) return backup.hold()
     if (step === control.BackupStep.BACKUP_STEP_RELEASE)
       return { ...NOTHING, shards: backup.release() }
@@ -81,30 +91,38 @@ class Backup {
   #frames: Buffer[] = []
   #bytes = 0
   #hold: { readonly timer: Timer; shards: CopiedShard[] } | undefined
+  #loan: { readonly writer: ShardWriter; readonly copy: Copy; readonly part: LentPart } | undefined
   #whyEnded: string | undefined
 
   constructor(options: BackupsOptions) {
     this.#options = options
   }
 
-  async copy(): Promise<control.BackupReply> {
-    const { hosted, clock } = this.#options
+  async copy({ borrows, borrowedUntil }: control.BackupRequest): Promise<control.BackupReply> {
+    const { hosted, clock, storageUrl = '' } = this.#options
+    // Other URLs name a folder of this machine, or may hold a password.
+    const lends = borrows && storageUrl.startsWith('robust:')
+    await this.#takeBack(borrowedUntil)
     const endMs = clock.nowMs() + REPLY_MS
     let readBytes = 0
+    const reply = () => ({ ...NOTHING, frames: this.#take(), readBytes, shards: this.#complete() })
     for (const { writer } of [...hosted.all()]) {
       this.#throwIfEnded()
-      const { id, pages } = this.#copies.get(writer) ?? this.#begin(writer)
+      const copy = this.#copies.get(writer) ?? this.#begin(writer)
+      const { id, pages } = copy
       while (!pages.isComplete && readBytes < REPLY_BYTES && clock.nowMs() < endMs) {
-        try {
-          await this.#pause(writer)
-          readBytes += this.#add(id, await pages.readPage())
-        } finally {
-          this.#resume()
+        const part = lends ? pages.lend() : undefined
+        if (part !== undefined) {
+          this.#loan = { writer, copy, part }
+          const { shard, incarnation } = writer
+          return { ...reply(), loan: { ...part, storageUrl, incarnation, shard, copy: id } }
         }
-        this.#throwIfEnded()
+        await this.#whilePaused(writer, async () => {
+          readBytes += this.#add(id, await pages.readPage())
+        })
       }
     }
-    return { frames: this.#take(), readBytes, shards: this.#complete() }
+    return reply()
   }
 
   async hold(): Promise<control.BackupReply> {
@@ -141,6 +159,23 @@ class Backup {
     const copy = { id, pages, stopFollowing }
     this.#copies.set(writer, copy)
     return copy
+  }
+
+  async #takeBack(reached: number): Promise<void> {
+    if (this.#loan === undefined) return
+    const { writer, copy, part } = this.#loan
+    this.#loan = undefined
+    await this.#whilePaused(writer, () => this.#add(copy.id, copy.pages.takeBack(part, reached)))
+  }
+
+  async #whilePaused(writer: ShardWriter, work: () => unknown): Promise<void> {
+    try {
+      await this.#pause(writer)
+      await work()
+    } finally {
+      this.#resume()
+    }
+    this.#throwIfEnded()
   }
 
   /** Resolves when the writer stands still, or has been told to go on before it did. */

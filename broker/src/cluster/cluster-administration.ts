@@ -1,5 +1,5 @@
 /**
- * Operators see the whole cluster through this broker: it asks every broker, itself included, by the calls that the
+ * Operators see the whole cluster through this broker: it asks every broker by the calls that the
  * command line uses, and joins the answers. Half a list would lie, so a broker that does not answer fails the call.
  */
 import { type ClientUnaryCall, Metadata, type ServiceError, status } from '@grpc/grpc-js'
@@ -38,11 +38,22 @@ interface Broker {
 }
 
 type Done<T> = (error: ServiceError | null, reply: T) => void
-type Listing<Reply> = (
-  client: admin.BrokerAdminClient,
-  page: Page,
-  done: Done<Reply>,
-) => ClientUnaryCall
+interface Lists {
+  listClients: admin.ListClientsReply
+  listDepartures: admin.ListDeparturesReply
+  listSessions: admin.ListSessionsReply
+  listSubscriptions: admin.ListSubscriptionsReply
+  listRetained: admin.ListRetainedReply
+  listBridges: admin.ListBridgesReply
+  listGroups: admin.ListGroupsReply
+}
+
+export interface ClusterAdministrationOptions {
+  readonly observe: CallObserver
+  readonly securityOf: SecurityOf
+  /** This broker's own lists, without a network between. Open pages ask for them every few seconds. */
+  readonly own?: { readonly [Name in keyof Lists]: (page: Page) => Promise<Lists[Name]> }
+}
 
 /** How another broker is reached. */
 export type SecurityOf = (node: string) => PeerSecurity
@@ -51,74 +62,62 @@ export class ClusterAdministration {
   readonly #metadata: MetadataCache
   readonly #observe: CallObserver
   readonly #securityOf: SecurityOf
+  readonly #own: ClusterAdministrationOptions['own']
   readonly #brokers = new Map<string, Broker>()
 
-  constructor(
-    metadata: MetadataCache,
-    { observe, securityOf }: { observe: CallObserver; securityOf: SecurityOf },
-  ) {
+  constructor(metadata: MetadataCache, { observe, securityOf, own }: ClusterAdministrationOptions) {
     this.#metadata = metadata
     this.#observe = observe
     this.#securityOf = securityOf
+    this.#own = own
   }
 
   clients(page: Page): Promise<JoinedPage<admin.Client>> {
-    return this.#list<admin.ListClientsReply, admin.Client>(
-      page,
-      (client, asked, done) => client.listClients(asked, NO_METADATA, deadline(), done),
-      { itemsOf: ({ clients }) => clients, nameOf: ({ clientId }) => clientId },
-    )
+    return this.#list('listClients', page, {
+      itemsOf: ({ clients }) => clients,
+      nameOf: ({ clientId }) => clientId,
+    })
   }
 
   async departures(page: Page): Promise<readonly admin.Departure[]> {
-    const replies = await this.#askAll<admin.ListDeparturesReply>(({ admin: client }, done) =>
-      client.listDepartures(page, NO_METADATA, deadline(), done),
-    )
+    const replies = await this.#pages('listDepartures', page)
     const all = replies.flatMap(({ reply }) => reply.departures)
     return all.sort((one, other) => other.endedAtMs - one.endedAtMs).slice(0, page.limit)
   }
 
   sessions(page: Page): Promise<JoinedPage<admin.SessionState>> {
-    return this.#list<admin.ListSessionsReply, admin.SessionState>(
-      page,
-      (client, asked, done) => client.listSessions(asked, NO_METADATA, deadline(), done),
-      { itemsOf: ({ sessions }) => sessions, nameOf: ({ clientId }) => clientId },
-    )
+    return this.#list('listSessions', page, {
+      itemsOf: ({ sessions }) => sessions,
+      nameOf: ({ clientId }) => clientId,
+    })
   }
 
   subscriptions(page: Page): Promise<JoinedPage<admin.ClientSubscription>> {
-    return this.#list<admin.ListSubscriptionsReply, admin.ClientSubscription>(
-      page,
-      (client, asked, done) => client.listSubscriptions(asked, NO_METADATA, deadline(), done),
-      {
-        itemsOf: ({ subscriptions }) => subscriptions,
-        nameOf: ({ clientId, filter }) => `${clientId}\0${filter}`,
-      },
-    )
+    return this.#list('listSubscriptions', page, {
+      itemsOf: ({ subscriptions }) => subscriptions,
+      nameOf: ({ clientId, filter }) => `${clientId}\0${filter}`,
+    })
   }
 
   retained(page: Page): Promise<JoinedPage<admin.RetainedMessage>> {
-    return this.#list<admin.ListRetainedReply, admin.RetainedMessage>(
-      page,
-      (client, asked, done) => client.listRetained(asked, NO_METADATA, deadline(), done),
-      { itemsOf: ({ messages }) => messages, nameOf: ({ address }) => address },
-    )
+    return this.#list('listRetained', page, {
+      itemsOf: ({ messages }) => messages,
+      nameOf: ({ address }) => address,
+    })
   }
 
   bridges(page: Page): Promise<JoinedPage<admin.BridgeState>> {
-    return this.#list<admin.ListBridgesReply, admin.BridgeState>(
-      page,
-      (client, asked, done) => client.listBridges(asked, NO_METADATA, deadline(), done),
-      { itemsOf: ({ bridges }) => bridges, nameOf: ({ name }) => name },
-    )
+    return this.#list('listBridges', page, {
+      itemsOf: ({ bridges }) => bridges,
+      nameOf: ({ name }) => name,
+    })
   }
 
   groups(page: Page): Promise<JoinedPage<admin.GroupSummary>> {
-    return this.#list<admin.ListGroupsReply, admin.GroupSummary>(
-      page,
-      (client, asked, done) => client.listGroups(asked, NO_METADATA, deadline(), done),
-      { itemsOf: ({ groups }) => groups, nameOf: ({ name }) => name },
-    )
+    return this.#list('listGroups', page, {
+      itemsOf: ({ groups }) => groups,
+      nameOf: ({ name }) => name,
+    })
   }
 
   group(name: string): Promise<admin.DescribeGroupReply> {
@@ -178,16 +177,32 @@ export class ClusterAdministration {
     this.#brokers.clear()
   }
 
-  async #list<Reply, Item>(
+  async #list<Name extends keyof Lists, Item>(
+    name: Name,
     page: Page,
-    listing: Listing<Reply>,
-    { itemsOf, nameOf }: { itemsOf: (reply: Reply) => Item[]; nameOf: (item: Item) => string },
+    {
+      itemsOf,
+      nameOf,
+    }: { itemsOf: (reply: Lists[Name]) => Item[]; nameOf: (item: Item) => string },
   ): Promise<JoinedPage<Item>> {
-    const replies = await this.#askAll<Reply>(({ admin: client }, done) =>
-      listing(client, page, done),
-    )
+    const replies = await this.#pages(name, page)
     const pages = replies.map(({ node, reply }) => ({ node, items: itemsOf(reply) }))
     return joinPages(pages, page.limit, nameOf)
+  }
+
+  #pages<Name extends keyof Lists>(name: Name, page: Page) {
+    return Promise.all(
+      this.nodes().map(async ({ nodeId: node }) => {
+        const own = node === this.#metadata.self ? this.#own?.[name](page) : undefined
+        // All lists take the same request, which the compiler cannot see through their overloads.
+        const asked =
+          own ??
+          this.#ask<Lists[Name]>(node, ({ admin: client }, done) =>
+            client[name as 'listClients'](page, NO_METADATA, deadline(), done as Done<unknown>),
+          )
+        return { node, reply: await asked }
+      }),
+    )
   }
 
   #askAll<Reply>(

@@ -48,6 +48,7 @@ export interface ShardHostOptions {
   readonly metadata: MetadataCache
   readonly placement: PlacementClient
   readonly storage: StorageAdapter
+  readonly config?: { readonly storageUrl: string }
   readonly pressure: StoragePressure
   readonly hosted: HostedShards
   readonly clock: Clock
@@ -114,7 +115,7 @@ export class ShardHost {
 
   constructor(options: ShardHostOptions) {
     this.#options = options
-    this.backups = new Backups(options)
+    this.backups = new Backups({ ...options, storageUrl: options.config?.storageUrl })
     this.#health = new StorageHealth({
       ...options,
       untilAskMs: untilGridMs,

@@ -76,6 +76,7 @@ export interface ClusterPort {
 
 type Served = admin.BrokerAdminServer
 type Named =
+  | `list${'Clients' | 'Departures' | 'Sessions' | 'Subscriptions' | 'Retained' | 'Bridges'}`
   | 'listGroups'
   | 'describeGroup'
   | 'describeTopic'

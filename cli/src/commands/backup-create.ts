@@ -21,6 +21,7 @@ import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { megabytes } from '../output.ts'
 import { writeWhole } from '../replaced-file.ts'
+import { Borrower, Pace } from './backup-borrower.ts'
 import { fetchMetadata } from './placement-snapshot.ts'
 
 export interface CreateOptions extends TargetOptions {
@@ -50,8 +51,8 @@ export async function backupCreate(
   const addresses = addressesOf(context, options)
   const startedAt = performance.now()
   const made = await writeWhole(file, async (append) => {
-    const run = new BackupRun(context, addresses, append)
-    return run.write(options.rate).finally(() => run.end())
+    const run = new BackupRun(context, { addresses, rate: options.rate }, append)
+    return run.write().finally(() => run.end())
   })
   const seconds = (performance.now() - startedAt) / 1000
   const { output, format } = context
@@ -63,19 +64,30 @@ export async function backupCreate(
   return exitCodes.ok
 }
 
+interface Made {
+  readonly time: string
+  readonly shards: number
+  readonly bytes: number
+  /** The part of `bytes` that came straight from the storage node. */
+  readonly directBytes: number
+}
+
 class BackupRun {
   readonly #context: Context
   readonly #addresses: readonly string[]
   readonly #append: (bytes: Uint8Array) => Promise<void>
   readonly #brokers = new Map<string, BrokerSource>()
+  readonly #pace: Pace
+  readonly #borrower: Borrower
   #leader = ''
   /** By shard, as the Placement Center told them last. */
   #epochs: readonly number[] = []
   #bytes = 0
+  #directBytes = 0
 
   constructor(
     context: Context,
-    addresses: readonly string[],
+    { addresses, rate }: { addresses: readonly string[]; rate: number },
     append: (bytes: Uint8Array) => Promise<void>,
   ) {
     this.#context = context
@@ -84,15 +96,16 @@ class BackupRun {
       this.#bytes += bytes.byteLength
       return append(bytes)
     }
+    this.#pace = new Pace(rate)
+    this.#borrower = new Borrower(this.#append, this.#pace)
   }
 
-  async write(rate: number): Promise<{ time: string; shards: number; bytes: number }> {
+  async write(): Promise<Made> {
     await this.#append(Buffer.from(BACKUP_HEAD))
     let advancedAt = performance.now()
     for (let lookAt = 0; performance.now() - advancedAt < STALLED_MS; ) {
       throwIfInterrupted(this.#context)
-      const startedAt = performance.now()
-      if (startedAt >= lookAt) {
+      if (performance.now() >= lookAt) {
         await this.#look()
         lookAt = performance.now() + LOOK_MS
       }
@@ -104,12 +117,17 @@ class BackupRun {
       const contents = copied > 0 && copied === this.#epochs.length && (await this.#freeze())
       if (contents) {
         await this.#append(encodeBackupEnd(contents))
-        return { time: contents.time, shards: copied, bytes: this.#bytes }
+        return {
+          time: contents.time,
+          shards: copied,
+          bytes: this.#bytes,
+          directBytes: this.#directBytes,
+        }
       }
       const read = replies.reduce((sum, { readBytes }) => sum + readBytes, 0)
-      if (read > 0) advancedAt = performance.now()
-      const restMs = startedAt + (read > 0 ? read / rate / 1000 : RETRY_MS) - performance.now()
-      if (restMs >= 1) await sleep(restMs)
+      await this.#pace.spent(read)
+      if ((await this.#borrow()) || read > 0) advancedAt = performance.now()
+      else await sleep(RETRY_MS)
     }
     const troubles = [...this.#brokers.values()].flatMap(({ trouble }) => trouble ?? [])
     throw failed(troubles.join('; ') || 'some shards are not open')
@@ -117,6 +135,17 @@ class BackupRun {
 
   async end(): Promise<void> {
     await Promise.all(Array.from(this.#brokers.values(), (broker) => broker.end()))
+    await this.#borrower.stop()
+  }
+
+  /** True: something was copied. */
+  async #borrow(): Promise<boolean> {
+    const before = this.#bytes
+    for (const broker of this.#brokers.values()) {
+      if (broker.loan !== undefined) broker.borrowedUntil = await this.#borrower.copy(broker.loan)
+    }
+    this.#directBytes += this.#bytes - before
+    return this.#bytes > before
   }
 
   /** Undefined: a shard has moved or a broker has not stood still, so this was not one moment. */
@@ -160,7 +189,9 @@ class BackupRun {
   }
 
   async #askAll(step: control.BackupStep): Promise<control.BackupReply[]> {
-    const asked = Array.from(this.#brokers.values(), (broker) => broker.ask(step))
+    const asked = Array.from(this.#brokers.values(), (broker) =>
+      broker.ask(step, this.#borrower.isAble),
+    )
     return (await Promise.all(asked)).filter((reply) => reply !== undefined)
   }
 
@@ -172,6 +203,9 @@ class BackupRun {
 class BrokerSource {
   /** Why its last call failed, if it did. */
   trouble: string | undefined
+  /** From its last reply. */
+  loan: control.LentLog | undefined
+  borrowedUntil = 0
   readonly #address: string
   readonly #client: control.BrokerControlClient
   #id = randomUUID()
@@ -184,8 +218,10 @@ class BrokerSource {
   }
 
   /** Undefined: the call has failed. Frames may be lost with it, so this broker's copies begin again. */
-  async ask(step: control.BackupStep): Promise<control.BackupReply | undefined> {
-    const answer = await this.#call(step, CALL_MS)
+  async ask(step: control.BackupStep, borrows: boolean): Promise<control.BackupReply | undefined> {
+    const answer = await this.#call(step, CALL_MS, borrows)
+    this.loan = answer instanceof Error ? undefined : answer.loan
+    this.borrowedUntil = 0
     if (!(answer instanceof Error)) {
       this.trouble = undefined
       return answer
@@ -206,10 +242,15 @@ class BrokerSource {
     this.#client.close()
   }
 
-  #call(step: control.BackupStep, ms: number): Promise<control.BackupReply | ServiceError> {
+  #call(
+    step: control.BackupStep,
+    ms: number,
+    borrows = false,
+  ): Promise<control.BackupReply | ServiceError> {
     const options = { deadline: Date.now() + ms }
+    const request = { id: this.#id, step, borrows, borrowedUntil: this.borrowedUntil }
     return new Promise((resolve) => {
-      this.#client.backup({ id: this.#id, step }, new Metadata(), options, (error, reply) =>
+      this.#client.backup(request, new Metadata(), options, (error, reply) =>
         resolve(error ?? reply),
       )
     })

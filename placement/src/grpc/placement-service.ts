@@ -73,7 +73,10 @@ export function createPlacementService(options: PlacementServiceOptions): wire.P
     watch: (call) => void watches.watch(call),
     shardsOpened: answer((request) => shardsOpened(options, request)),
     shardsReleased: answer((request) => shardsReleased(options, request)),
-    status: answer(async () => describeStatus(options)),
+    status: answer(async ({ withoutMetadata }) => ({
+      ...describeStatus(options),
+      ...(withoutMetadata === true && { metadata: undefined }),
+    })),
     metrics: answer(async () => ({ text: renderMetrics(options) })),
     events: answer(async ({ after, limit }) => ({
       events: machine.state.events.after(after, limit).map((event) => ({

@@ -157,6 +157,10 @@ export interface BackupRequest {
   /** chosen by the caller, who takes a new one after losing a reply */
   id: string;
   step: BackupStep;
+  /** the caller would read long logs from the storage node itself */
+  borrows: boolean;
+  /** the offset up to which it has put the last reply's loan into the file */
+  borrowedUntil: number;
 }
 
 export interface BackupReply {
@@ -166,6 +170,19 @@ export interface BackupReply {
   readBytes: number;
   /** those whose copy is complete */
   shards: CopiedShard[];
+  loan: LentLog | undefined;
+}
+
+/** A part of a log that the caller may copy before its next call. */
+export interface LentLog {
+  storageUrl: string;
+  /** tells this storage from another one at the same address */
+  incarnation: string;
+  shard: number;
+  copy: string;
+  log: string;
+  fromOffset: number;
+  toOffset: number;
 }
 
 export interface CopiedShard {
@@ -1434,7 +1451,7 @@ export const OwnedShard: MessageFns<OwnedShard> = {
 };
 
 function createBaseBackupRequest(): BackupRequest {
-  return { id: "", step: 0 };
+  return { id: "", step: 0, borrows: false, borrowedUntil: 0 };
 }
 
 export const BackupRequest: MessageFns<BackupRequest> = {
@@ -1444,6 +1461,12 @@ export const BackupRequest: MessageFns<BackupRequest> = {
     }
     if (message.step !== 0) {
       writer.uint32(16).int32(message.step);
+    }
+    if (message.borrows !== false) {
+      writer.uint32(24).bool(message.borrows);
+    }
+    if (message.borrowedUntil !== 0) {
+      writer.uint32(32).uint64(message.borrowedUntil);
     }
     return writer;
   },
@@ -1477,6 +1500,22 @@ export const BackupRequest: MessageFns<BackupRequest> = {
             message.step = reader.int32() as any;
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.borrows = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.borrowedUntil = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1496,12 +1535,14 @@ export const BackupRequest: MessageFns<BackupRequest> = {
     const message = createBaseBackupRequest();
     message.id = object.id ?? "";
     message.step = object.step ?? 0;
+    message.borrows = object.borrows ?? false;
+    message.borrowedUntil = object.borrowedUntil ?? 0;
     return message;
   },
 };
 
 function createBaseBackupReply(): BackupReply {
-  return { frames: new Uint8Array(0), readBytes: 0, shards: [] };
+  return { frames: new Uint8Array(0), readBytes: 0, shards: [], loan: undefined };
 }
 
 export const BackupReply: MessageFns<BackupReply> = {
@@ -1514,6 +1555,9 @@ export const BackupReply: MessageFns<BackupReply> = {
     }
     for (const v of message.shards) {
       CopiedShard.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.loan !== undefined) {
+      LentLog.encode(message.loan, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1555,6 +1599,14 @@ export const BackupReply: MessageFns<BackupReply> = {
             message.shards.push(CopiedShard.decode(reader, reader.uint32()));
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.loan = LentLog.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1575,6 +1627,134 @@ export const BackupReply: MessageFns<BackupReply> = {
     message.frames = object.frames ?? new Uint8Array(0);
     message.readBytes = object.readBytes ?? 0;
     message.shards = object.shards?.map((e) => CopiedShard.fromPartial(e)) || [];
+    message.loan = (object.loan !== undefined && object.loan !== null) ? LentLog.fromPartial(object.loan) : undefined;
+    return message;
+  },
+};
+
+function createBaseLentLog(): LentLog {
+  return { storageUrl: "", incarnation: "", shard: 0, copy: "", log: "", fromOffset: 0, toOffset: 0 };
+}
+
+export const LentLog: MessageFns<LentLog> = {
+  encode(message: LentLog, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.storageUrl !== "") {
+      writer.uint32(10).string(message.storageUrl);
+    }
+    if (message.incarnation !== "") {
+      writer.uint32(18).string(message.incarnation);
+    }
+    if (message.shard !== 0) {
+      writer.uint32(24).uint32(message.shard);
+    }
+    if (message.copy !== "") {
+      writer.uint32(34).string(message.copy);
+    }
+    if (message.log !== "") {
+      writer.uint32(42).string(message.log);
+    }
+    if (message.fromOffset !== 0) {
+      writer.uint32(48).uint64(message.fromOffset);
+    }
+    if (message.toOffset !== 0) {
+      writer.uint32(56).uint64(message.toOffset);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LentLog {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLentLog();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.storageUrl = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.incarnation = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.shard = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.copy = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.log = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.fromOffset = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.toOffset = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LentLog>): LentLog {
+    return LentLog.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LentLog>): LentLog {
+    const message = createBaseLentLog();
+    message.storageUrl = object.storageUrl ?? "";
+    message.incarnation = object.incarnation ?? "";
+    message.shard = object.shard ?? 0;
+    message.copy = object.copy ?? "";
+    message.log = object.log ?? "";
+    message.fromOffset = object.fromOffset ?? 0;
+    message.toOffset = object.toOffset ?? 0;
     return message;
   },
 };

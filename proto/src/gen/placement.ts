@@ -270,6 +270,8 @@ export interface ShardsReleasedReply {
 }
 
 export interface StatusRequest {
+  /** brokers have it already */
+  withoutMetadata?: boolean | undefined;
 }
 
 export interface MetricsRequest {
@@ -3145,7 +3147,10 @@ function createBaseStatusRequest(): StatusRequest {
 }
 
 export const StatusRequest: MessageFns<StatusRequest> = {
-  encode(_: StatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: StatusRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.withoutMetadata !== undefined) {
+      writer.uint32(8).bool(message.withoutMetadata);
+    }
     return writer;
   },
 
@@ -3162,6 +3167,14 @@ export const StatusRequest: MessageFns<StatusRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.withoutMetadata = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3177,8 +3190,9 @@ export const StatusRequest: MessageFns<StatusRequest> = {
   create(base?: DeepPartial<StatusRequest>): StatusRequest {
     return StatusRequest.fromPartial(base ?? {});
   },
-  fromPartial(_: DeepPartial<StatusRequest>): StatusRequest {
+  fromPartial(object: DeepPartial<StatusRequest>): StatusRequest {
     const message = createBaseStatusRequest();
+    message.withoutMetadata = object.withoutMetadata ?? undefined;
     return message;
   },
 };

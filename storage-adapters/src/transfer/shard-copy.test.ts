@@ -24,12 +24,13 @@ import {
   inspectBackup,
   restoreBackup,
 } from './backup-file.ts'
-import { ShardCopy } from './shard-copy.ts'
+import { type LentPart, readLent, ShardCopy } from './shard-copy.ts'
 
-const KINDS = ['append', 'put', 'delete-range', 'trim', 'replace', 'drop-log', 'page'] as const
+const COMMITS = ['append', 'put', 'delete-range', 'trim', 'replace', 'drop-log'] as const
+const KINDS = [...COMMITS, 'page', 'borrow'] as const
 const steps = fc.array(
   fc.record({
-    kind: fc.constantFrom(...KINDS, 'page', 'page', 'append'),
+    kind: fc.constantFrom(...KINDS, 'page', 'page', 'borrow', 'borrow', 'append'),
     name: fc.constantFrom('a', 'b', 'c'),
     at: fc.nat(5),
   }),
@@ -61,14 +62,31 @@ async function backUp(storage: StorageAdapter, between: readonly Step[]): Promis
   )
   const copy = new ShardCopy(storage, shard, 10)
   const frames = [Buffer.from(BACKUP_HEAD), encodeChange('of a former owner', [put('stale')])]
+  /** The borrower's frames get into the file before those that the broker makes meanwhile. */
+  let loan: { part: LentPart; reached: number; at: number } | undefined
+  const takeBack = () => {
+    if (loan) frames.push(encodeChange('copy', copy.takeBack(loan.part, loan.reached)))
+    loan = undefined
+  }
   for (const step of between) {
-    if (step.kind === 'page') frames.push(encodeChange('copy', await copy.readPage()))
-    else {
+    if (step.kind === 'page') {
+      takeBack()
+      const part = step.at % 2 === 0 ? copy.lend() : undefined
+      if (part) loan = { part, reached: part.fromOffset, at: frames.length }
+      else frames.push(encodeChange('copy', await copy.readPage()))
+    } else if (step.kind === 'borrow') {
+      if (loan === undefined) continue
+      const read = { shard, log: loan.part.log, fromOffset: loan.reached, bytesMax: 10 }
+      const { page, reached } = await readLent(storage, read)
+      frames.splice(loan.at++, 0, encodeChange('copy', page))
+      loan.reached = reached
+    } else {
       const operation = await operationOf(storage, step)
       await writer.commit(operation)
       frames.push(encodeChange('copy', copy.follow([operation])))
     }
   }
+  takeBack()
   while (!copy.isComplete) frames.push(encodeChange('copy', await copy.readPage()))
   const shards = [{ ...(await storage.stats(shard)), shard, copy: 'copy' }]
   return Buffer.concat([
@@ -94,10 +112,10 @@ async function contentOf(storage: StorageAdapter): Promise<unknown> {
 const memory = () => Object.assign(createMemoryStorage(), { adopt: async () => undefined })
 
 test.each([
-  { adapter: 'memory', numRuns: 300, open: async () => memory() },
+  { adapter: 'memory', numRuns: 1_000, open: async () => memory() },
   { adapter: 'LevelDB', numRuns: 10, open: openLevelDbStorage },
 ])(
-  'a copy of $adapter equals the shard, whatever is committed between its pages',
+  'a copy of $adapter equals the shard, whatever is committed between its pages and during its loans',
   ({ numRuns, open }) =>
     fc.assert(
       fc.asyncProperty(steps, async (between) => {

@@ -2,12 +2,20 @@
  * Copies a shard that is being written. It turns pages read from storage, and the commits made between them, into one
  * sequence of operations that rebuilds the shard in an empty storage. It needs nothing but the port, so it works with
  * every adapter. The caller shows it every commit, and lets none happen during `readPage`.
+ *
+ * The bulk of a long log can be lent to another process, which reads it with `readLent` while commits go on.
  */
 import { baseOffset, nextOffset } from '../record-batch/record-batch.ts'
-import type { Operation, StorageAdapter } from '../storage-adapter.ts'
+import type { Operation, ReadRequest, StorageAdapter } from '../storage-adapter.ts'
 
 const pageBytesMax = 16 * 1024 * 1024
 const pageKeysMax = 256
+
+export interface LentPart {
+  readonly log: string
+  readonly fromOffset: number
+  readonly toOffset: number
+}
 
 export class ShardCopy {
   readonly #storage: StorageAdapter
@@ -21,6 +29,10 @@ export class ShardCopy {
   #pageKeys = 1
   /** Bytes that the log being copied has gained since its last page. The next page must be larger to catch up. */
   #grownBytes = 0
+  /** The log being copied, and its end when its copy began. Pages bring the rest, so that the copy catches up. */
+  #lendable: { readonly log: string; toOffset: number } | undefined
+  /** While a part is lent: the lowest offset that compaction has rewritten in it. */
+  #rewrittenFrom = Number.POSITIVE_INFINITY
 
   constructor(storage: StorageAdapter, shard: number, pageBytes: number) {
     this.#storage = storage
@@ -42,6 +54,28 @@ export class ShardCopy {
     return log === undefined ? this.#readKeys() : this.#readLog(log, this.#behind)
   }
 
+  /** Undefined: a page is next. After a loan, `takeBack` comes before any other page or loan. */
+  lend(): LentPart | undefined {
+    if (this.#lendable === undefined) return undefined
+    const { log, toOffset } = this.#lendable
+    const fromOffset = this.#behind?.get(log) ?? toOffset
+    this.#rewrittenFrom = Number.POSITIVE_INFINITY
+    return fromOffset < toOffset ? { log, fromOffset, toOffset } : undefined
+  }
+
+  /** The borrower has put the batches before `reached` into the copy. No commit may be in flight. */
+  takeBack({ log, fromOffset }: LentPart, reached: number): Operation[] {
+    this.#grownBytes = 0
+    const isRewritten = this.#rewrittenFrom < reached
+    if (reached <= fromOffset) this.#lendable = undefined
+    if (reached <= fromOffset || !this.#behind?.has(log)) return []
+    this.#behind.set(log, isRewritten ? undefined : reached)
+    if (!isRewritten) return []
+    // Nobody knows which version the borrower has read. Pages copy the log anew, since compaction cannot overtake them.
+    this.#lendable = { log, toOffset: 0 }
+    return [{ kind: 'drop-log', log }]
+  }
+
   /** Picks the operations of a commit that the copy needs. Later pages bring the effect of the others. */
   follow(operations: readonly Operation[]): Operation[] {
     const behind = this.#behind
@@ -52,8 +86,10 @@ export class ShardCopy {
       const reached = behind.get(operation.log)
       if (reached === undefined) return false
       if (operation.kind === 'append') this.#grownBytes += operation.batch.byteLength
-      if (operation.kind === 'replace') return nextOffset(operation.batch) <= reached
-      return operation.kind === 'trim'
+      if (operation.kind !== 'replace') return operation.kind === 'trim'
+      if (nextOffset(operation.batch) <= reached) return true
+      this.#rewrittenFrom = Math.min(this.#rewrittenFrom, baseOffset(operation.batch))
+      return false
     })
   }
 
@@ -70,6 +106,8 @@ export class ShardCopy {
       return [{ kind: 'drop-log', log }]
     }
     const page: Operation[] = reached === undefined ? [{ kind: 'begin-log', log, offset }] : []
+    if (reached === undefined && this.#lendable?.log !== log)
+      this.#lendable = { log, toOffset: endOffset }
     for (const batch of batches) {
       page.push({ kind: 'append', log, expectedOffset: offset, batch })
       offset = nextOffset(batch)
@@ -95,4 +133,20 @@ export class ShardCopy {
     this.#pageKeys = bytes > this.#pageBytes ? page.length : Math.min(4 * limit, pageKeysMax)
     return page
   }
+}
+
+/** One page of a lent part, and the offset behind it. It is empty when retention or compaction has come between. */
+export async function readLent(
+  storage: StorageAdapter,
+  request: ReadRequest,
+): Promise<{ readonly page: Operation[]; readonly reached: number }> {
+  const { batches } = await storage.read(request)
+  const page: Operation[] = []
+  let reached = request.fromOffset
+  for (const batch of batches) {
+    if (baseOffset(batch) !== reached) break
+    page.push({ kind: 'append', log: request.log, expectedOffset: reached, batch })
+    reached = nextOffset(batch)
+  }
+  return { page, reached }
 }

@@ -1,0 +1,29 @@
+import { control } from '@robust/proto'
+import { createMemoryStorage, encodeRecordBatch, openStorage } from '@robust/storage-adapters'
+import { expect, test, vi } from 'vitest'
+import { Borrower, Pace } from './backup-borrower.ts'
+
+vi.mock('@robust/storage-adapters', async (original) => ({
+  ...(await original<object>()),
+  openStorage: vi.fn(),
+}))
+
+test.each([
+  { storage: 'of the cluster', isOurs: true, reached: 1 },
+  { storage: 'of another cluster', isOurs: false, reached: 0 },
+])('a loan from a storage $storage is copied up to $reached', async ({ isOurs, reached }) => {
+  const storage = createMemoryStorage()
+  const record = { timestamp: 1, key: null, value: null, headers: [] }
+  const batch = encodeRecordBatch([record], { baseOffset: 0, leaderEpoch: 0 })
+  const operations = [{ kind: 'append', log: 'a', expectedOffset: 0, batch }] as const
+  const opened = await storage.open({ shard: 0, epoch: 1, owner: 'b1' })
+  await storage.commit({ shard: 0, epoch: 1, commitNumber: 1, operations })
+  vi.mocked(openStorage).mockResolvedValue(storage)
+  const append = vi.fn(async () => undefined)
+  const borrower = new Borrower(append, new Pace(100))
+  const incarnation = isOurs ? opened.incarnation : 'other'
+  const loan = control.LentLog.fromPartial({ log: 'a', toOffset: 1, incarnation })
+  expect(await borrower.copy(loan)).toBe(reached)
+  expect(append).toHaveBeenCalledTimes(reached)
+  expect(borrower.isAble).toBe(isOurs)
+})

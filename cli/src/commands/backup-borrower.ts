@@ -1,0 +1,90 @@
+/** The part of `robust backup create` that reads long logs straight from the storage node, as brokers lend them. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { control } from '@robust/proto'
+import {
+  encodeChange,
+  openStorage,
+  readLent,
+  type StorageAdapter,
+  StorageError,
+} from '@robust/storage-adapters'
+import { towards } from '../clients.ts'
+
+/** Commits wait at the storage node while it sends a page. */
+const PAGE_BYTES = 128 * 1024
+/** Brokers keep what is committed meanwhile, until they are asked again. */
+const LOAN_MS = 100
+const CONNECT_MS = 1_000
+/** A stall is made up for by so much at most, or a burst would follow it. */
+const CATCH_UP_MS = 100
+
+export class Pace {
+  readonly #bytesPerMs: number
+  #dueAt = performance.now()
+
+  constructor(megabytesPerSecond: number) {
+    this.#bytesPerMs = megabytesPerSecond * 1000
+  }
+
+  /** Resolves when it is time for the next bytes. */
+  async spent(bytes: number): Promise<void> {
+    const now = performance.now()
+    this.#dueAt = Math.max(this.#dueAt, now - CATCH_UP_MS) + bytes / this.#bytesPerMs
+    if (this.#dueAt - now >= 1) await sleep(this.#dueAt - now)
+  }
+}
+
+export class Borrower {
+  /** False: the storage node cannot be read from here, so brokers send everything. */
+  isAble = true
+  readonly #append: (bytes: Uint8Array) => Promise<void>
+  readonly #pace: Pace
+  #storage: StorageAdapter | undefined
+
+  constructor(append: (bytes: Uint8Array) => Promise<void>, pace: Pace) {
+    this.#append = append
+    this.#pace = pace
+  }
+
+  /** Copies for a short while, and returns the offset that it has reached. */
+  async copy(loan: control.LentLog): Promise<number> {
+    const { shard, log, copy, toOffset } = loan
+    let { fromOffset } = loan
+    try {
+      const storage = this.isAble ? await this.#open(loan) : undefined
+      const endAt = performance.now() + LOAN_MS
+      while (storage !== undefined && fromOffset < toOffset && performance.now() < endAt) {
+        const read = { shard, log, fromOffset, bytesMax: PAGE_BYTES }
+        const { page, reached } = await readLent(storage, read)
+        if (page.length === 0) break
+        const frame = encodeChange(copy, page)
+        await this.#append(frame)
+        fromOffset = reached
+        await this.#pace.spent(frame.byteLength)
+      }
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      this.isAble = false
+    }
+    return fromOffset
+  }
+
+  async stop(): Promise<void> {
+    await this.#storage?.stop()
+  }
+
+  async #open({ storageUrl, shard, incarnation }: control.LentLog): Promise<StorageAdapter> {
+    if (this.#storage !== undefined) return this.#storage
+    const nothing = () => undefined
+    const logger = { info: nothing, warn: nothing, error: nothing }
+    const waits = { connectMs: CONNECT_MS, waitMs: CONNECT_MS }
+    this.#storage = await openStorage(storageUrl, {
+      logger,
+      ...waits,
+      security: towards('storage'),
+    })
+    // A broker on another machine may name an address that means another storage node here.
+    if ((await this.#storage.stats(shard)).incarnation === incarnation) return this.#storage
+    throw new StorageError('FOREIGN', `${storageUrl} is not the storage of this cluster`)
+  }
+}
