@@ -22,6 +22,7 @@ import { type Delivery, deliveryOf, shortOf } from './mapping.ts'
 import { BASIC_CLASS, FrameType, METHODS, type MethodName, type MethodOf } from './packets.ts'
 import { Published, PublishReader } from './published.ts'
 import { Publisher } from './publisher.ts'
+import { authorize } from './rights.ts'
 import type { AmqpSession } from './session.ts'
 import { settleAll, type Unsettled, UnsettledMessages } from './unsettled.ts'
 
@@ -353,6 +354,17 @@ export class Channel {
           'This timeout value can be configured, see consumers doc guide to learn more',
       ),
     )
+  }
+
+  /** Ends the channel when its user may no longer read a queue that it consumes. */
+  checkAccess(): void {
+    try {
+      for (const { options } of this.consumers.values()) {
+        authorize(this.session, 'read', { kind: 'queue', name: options.queue.name })
+      }
+    } catch (error) {
+      this.fail(error)
+    }
   }
 
   /** It is cancelled: what the client was not sent yet is for others. */

@@ -219,7 +219,11 @@ export class Publisher {
     const { services, tenant, virtualHost } = this.#channel.session
     const { exchanges } = services
     const { exchange } = to
-    const routing = exchanges.route(requestOf(to, said), tenant)
+    const request = requestOf(to, said)
+    // CC and BCC lead wherever the first key could, so each of them needs the same right.
+    const { routingKeys } = request
+    if (routingKeys.length > 1) for (const key of routingKeys) this.#authorize(exchange, key)
+    const routing = exchanges.route(request, tenant)
     if (routing === undefined) throw notFound('exchange', exchange, virtualHost)
     if (exchange !== '' && exchanges.get(exchange, tenant)?.internal === true) {
       throw accessRefused(`cannot publish to internal ${named('exchange', exchange, virtualHost)}`)

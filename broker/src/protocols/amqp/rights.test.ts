@@ -5,7 +5,7 @@ import { hashPassword } from '../../security/password-hash.ts'
 import { AmqpBench, type AmqpClient, type Given } from '../../testing/amqp-fixtures.ts'
 import { settle } from '../../testing/virtual-clock.ts'
 import { text } from './codec/field-table.ts'
-import type { MethodName } from './packets.ts'
+import type { MethodName, Table } from './packets.ts'
 
 let bench: AmqpBench
 let password = ''
@@ -200,4 +200,59 @@ test('a topic permission allows some routing keys of a topic exchange, and all o
   )
   const byExchange = { source: 'news', destination: 'x', routingKey: '#' }
   expect(await answer(client, 'exchange.bind', byExchange)).toMatch("read access to topic '#'")
+})
+
+test.each(['CC', 'BCC'])(
+  'each key of %s needs the rights that the first one needs',
+  async (header) => {
+    for (const pattern of ['queues/mine', 'sensors/#', 'exchanges/news']) allow('all', pattern)
+    const news = { write: '^ann', read: '' }
+    bench.resources.set('topic-permission', 'ann', { exchanges: { news } }, 'default')
+    const client = await ann()
+    await answer(client, 'exchange.declare', { exchange: 'news', type: 'topic' })
+    let channel = 1
+    const refusalOf = async (exchange: string, routingKey: string, copy: string) => {
+      await client.ask(++channel, 'channel.open')
+      const headers: Table = new Map([[header, { type: 'A', value: [text(copy)] }]])
+      client.publish(channel, { exchange, routingKey, properties: { headers } })
+      await settle()
+      return client.take('channel.close')[0]?.replyText
+    }
+    expect(await refusalOf('', 'mine', 'other')).toMatch("write access to queue 'other'")
+    expect(await refusalOf('amq.topic', 'sensors.a', 'others.a')).toMatch("topic 'others.a'")
+    expect(await refusalOf('news', 'ann.a', 'bob.a')).toMatch("topic 'bob.a'")
+    expect(await refusalOf('news', 'ann.a', 'ann.b')).toBeUndefined()
+  },
+)
+
+test('the key of dead letters is held to topic permissions', async () => {
+  allow('all', '#')
+  const news = { write: '^ann', read: '' }
+  bench.resources.set('topic-permission', 'ann', { exchanges: { news } }, 'default')
+  const client = await ann()
+  await answer(client, 'exchange.declare', { exchange: 'news', type: 'topic' })
+  const declare = (key: string) => {
+    const given = new Map([
+      ['x-dead-letter-exchange', text('news')],
+      ['x-dead-letter-routing-key', text(key)],
+    ])
+    return answer(client, 'queue.declare', { queue: 'new', arguments: given })
+  }
+  expect(await declare('bob.a')).toMatch("write access to topic 'bob.a'")
+  expect(await declare('ann.a')).toBe('queue.declare-ok')
+})
+
+test('a consumer ends with its channel when its user may no longer read the queue', async () => {
+  const client = await ann()
+  for (const [at, queue] of ['mine', 'other'].entries()) {
+    allow('subscribe', `queues/${queue}`)
+    await client.ask(at + 1, 'channel.open')
+    await client.ask(at + 1, 'basic.consume', { queue })
+  }
+  client.take()
+  bench.resources.set('permission', 'subscribe queues/other', undefined)
+  await settle()
+  expect(client.take()).toMatchObject([
+    { name: 'channel.close', replyText: expect.stringContaining("read access to queue 'other'") },
+  ])
 })

@@ -52,15 +52,19 @@ export function authorizePublish(caller: Caller, exchange: string, routingKey: s
 
 /** A queue publishes its dead letters for whoever declares it. Throws AmqpError ACCESS_REFUSED. */
 export function authorizeDeadLetters(
-  caller: Caller,
+  caller: Pick<AmqpSession, 'services'> & Caller,
   queue: string,
   to: Partial<Pick<QueuePolicy, 'deadLetterExchange' | 'deadLetterRoutingKey'>>,
 ): void {
   const { deadLetterExchange: exchange, deadLetterRoutingKey: routingKey } = to
   if (exchange === undefined) return
   authorize(caller, 'read', { kind: 'queue', name: queue })
-  if (routingKey !== undefined) authorizePublish(caller, exchange, routingKey)
-  else authorize(caller, 'write', { kind: 'exchange', name: exchange || 'amq.default' })
+  if (routingKey === undefined) {
+    authorize(caller, 'write', { kind: 'exchange', name: exchange || 'amq.default' })
+    return
+  }
+  authorizePublish(caller, exchange, routingKey)
+  authorizeTopic(caller, 'write', { exchange, routingKey })
 }
 
 /** Throws AmqpError ACCESS_REFUSED where an exchange leads to the broker's own addresses. */

@@ -66,7 +66,7 @@ export interface AmqpServerOptions extends Omit<AmqpServices, Own> {
   /** The other parts that the HTTP API needs; undefined: it is not offered. */
   readonly management: Pick<ManagementServices, 'metadata' | 'cluster' | 'policies'> | undefined
   readonly authenticator: Doors['authenticator'] &
-    Pick<Authenticator, 'onRevoked' | 'refusalOfPage'>
+    Pick<Authenticator, 'onRevoked' | 'onRules' | 'refusalOfPage'>
   readonly bans: Bans
   readonly admission: AdmissionPort
 }
@@ -132,6 +132,18 @@ export class AmqpServer implements ProtocolServer {
         this.accept(peer, peer.listenerName),
       )
     }
+    this.#watchRights()
+  }
+
+  /** Clients that are connected lose what they may no longer have. */
+  #watchRights(): void {
+    const options = this.#options
+    const { authenticator, bans } = options
+    authenticator.onRules(() => {
+      for (const { session } of [...this.#connections]) {
+        for (const channel of [...session.channels]) channel.checkAccess()
+      }
+    })
     authenticator.onRevoked((user) => {
       for (const { session } of [...this.#connections]) {
         const { identity } = session
