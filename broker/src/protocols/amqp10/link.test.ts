@@ -74,6 +74,36 @@ describe('a link', () => {
     expect(natives.map(routingOf)).toMatchObject([{ routingKeys: ['mine.a', 'mine.b'] }])
   })
 
+  test('refuses a message with the user-id of somebody else', async () => {
+    const client = await bench.client()
+    await client.sender(0, 'q')
+    for (const [at, user] of ['anonymous', '', 'root'].entries()) {
+      transfer(client, at, messageOf('m', { name: 'properties', userId: Buffer.from(user) }))
+      await settle()
+    }
+    expect(client.take('disposition').map(({ state }) => state)).toMatchObject([
+      { name: 'accepted' },
+      { name: 'accepted' },
+      { error: { condition: 'amqp:unauthorized-access' } },
+    ])
+  })
+
+  test.each([
+    ['q', 'queues/q'],
+    ['/exchanges/amq.topic/a.b', 'a/b'],
+  ])('from %s ends when its user may no longer read there', async (source, pattern) => {
+    const rule = { user: 'anonymous', action: 'all', pattern: '#' }
+    bench.resources.set('permission', 'all', rule)
+    const client = await bench.client()
+    await client.receiver(1, address('other'))
+    await client.receiver(2, address(source))
+    bench.resources.set('permission', 'not', { ...rule, pattern, allow: false })
+    await settle()
+    expect(client.take('detach')).toMatchObject([
+      { handle: 2, error: { condition: 'amqp:unauthorized-access' } },
+    ])
+  })
+
   test('carries a message unchanged, and settles what the client accepts', async () => {
     const client = await bench.client()
     await client.sender(0, 'q')

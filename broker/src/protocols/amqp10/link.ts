@@ -154,6 +154,9 @@ export abstract class Link {
     return undefined
   }
 
+  /** Ends it if it gives the client what its user may no longer read. */
+  checkAccess(): void {}
+
   /** The client reads slower than it is sent messages. */
   pause(_on: boolean): void {}
 

@@ -111,6 +111,14 @@ export class SendingLink extends Link implements DeliveringLink {
 
   protected begin(): void {}
 
+  override checkAccess(): void {
+    try {
+      if (!this.isGone) this.#resolved?.checkAccess?.()
+    } catch (error) {
+      this.detach(error)
+    }
+  }
+
   protected flowed(flow: CompositeOf<'flow'>): void {
     if (this.#isDraining) {
       this.#later = flow

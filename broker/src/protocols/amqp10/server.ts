@@ -38,7 +38,7 @@ type Own = 'doors' | 'counts' | 'publishLatency'
 export interface Amqp10ServerOptions extends Omit<Amqp10Services, Own> {
   /** `listener` is told of tenants that nobody may use any more. */
   readonly onTenantEnd: (listener: (tenant: string) => void) => void
-  readonly authenticator: Doors['authenticator'] & Pick<Authenticator, 'onRevoked'>
+  readonly authenticator: Doors['authenticator'] & Pick<Authenticator, 'onRevoked' | 'onRules'>
   readonly bans: Bans
   readonly admission: AdmissionPort
 }
@@ -93,6 +93,13 @@ export class Amqp10Server implements ProtocolServer {
       counts: this.#counts,
       publishLatency: this.latencies.publish,
     }
+    authenticator.onRules(() => {
+      for (const { endpoint } of [...this.#connections]) {
+        for (const { links } of endpoint.sessions) {
+          for (const link of [...links.values()]) link.checkAccess()
+        }
+      }
+    })
     authenticator.onRevoked((user) => {
       this.#closeThose('its user has changed', ({ identity }) => {
         return identity.user === user || (user === ANONYMOUS && identity.isUnproved)

@@ -34,6 +34,8 @@ export interface ResolvedSource {
   readonly selector: string | undefined
   /** Undefined: it is no stream. */
   readonly stream?: StreamPart
+  /** Throws Amqp10Error when the client may no longer read it. Undefined: the queue is the client's own. */
+  readonly checkAccess?: () => void
   /** When the queue goes. */
   readonly ends: 'with-the-link' | 'when-closed' | 'never'
 }
@@ -61,10 +63,11 @@ async function queueSource(
   source: CompositeOf<'source'>,
   { name, isMade }: Extract<Node, { kind: 'queue' }>,
 ): Promise<ResolvedSource> {
-  authorize(endpoint, 'read', { kind: 'queue', name })
+  const checkAccess = () => authorize(endpoint, 'read', { kind: 'queue', name })
+  checkAccess()
   if (isMade) await ensureQueue(endpoint, name)
   const { stream } = existingQueue(endpoint, name)
-  if (stream !== undefined) return streamSource(endpoint, source, name)
+  if (stream !== undefined) return { ...streamSource(endpoint, source, name), checkAccess }
   const { selector, told: filter } = filtersIn(source.filter, endpoint.services, false)
   const isBrowser = source.distributionMode === 'copy'
   return {
@@ -73,6 +76,7 @@ async function queueSource(
     isBrowser,
     isLookup: false,
     selector,
+    checkAccess,
     ends: 'never',
   }
 }
@@ -146,9 +150,11 @@ async function subscription(endpoint: Endpoint, wanted: Wanted): Promise<Resolve
     const text = `no exchange '${exchange}' in vhost '${endpoint.virtualHost}'`
     throw new Amqp10Error('amqp:not-found', text)
   }
-  if (!maySubscribe(endpoint, exchange, key)) {
+  const checkAccess = (): void => {
+    if (maySubscribe(endpoint, exchange, key)) return
     throw refused(endpoint, 'read', `exchange '${exchange}' with key '${key}'`)
   }
+  checkAccess()
   const {
     selector: wants,
     noLocal,
@@ -161,7 +167,7 @@ async function subscription(endpoint: Endpoint, wanted: Wanted): Promise<Resolve
   const { user } = endpoint
   const kept = { exchange, key, selector, user }
   const found = { terminus: { ...source, filter }, isBrowser: false, isLookup: false } as const
-  const what = { ...found, selector: undefined }
+  const what = { ...found, selector: undefined, checkAccess }
   if (!isShared && !isDurable) {
     const queue = `amq.sub-${endpoint.services.newName()}`
     await makeOwnQueue(endpoint, queue, selector === '' ? undefined : selector)

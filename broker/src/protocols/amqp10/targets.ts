@@ -96,10 +96,22 @@ function checkWrite(endpoint: Endpoint, to: Place): void {
   throw refused(endpoint, 'write', `exchange '${to.exchange}' with key '${to.routingKey}'`)
 }
 
+/** Receivers take `user-id` for proved. Some clients send an empty one for none. Throws Amqp10Error. */
+function checkUserId({ user }: Endpoint, { properties: { userId } }: SentMessage): void {
+  if (userId === undefined || userId.length === 0 || userId.toString() === user) return
+  const said = userId.toString('utf8', 0, USER_ID_BYTES_QUOTED)
+  const text = `user_id property set to '${said}' but authenticated user was '${user}'`
+  throw new Amqp10Error('amqp:unauthorized-access', text)
+}
+
+/** The refusal has to fit the smallest frame. */
+const USER_ID_BYTES_QUOTED = 64
+
 /** Throws Amqp10Error. */
 export function route(endpoint: Endpoint, node: Node, sent: SentMessage): Routed {
   const { services, tenant } = endpoint
   const to = placeOf(endpoint, node, sent.properties.subject)
+  checkUserId(endpoint, sent)
   const copies = copiesIn(sent.annotations)
   if (copies === undefined) throw new Amqp10Error('amqp:invalid-field', 'x-cc is no list of texts')
   for (const routingKey of copies) checkWrite(endpoint, { exchange: to.exchange, routingKey })
