@@ -68,6 +68,15 @@ export class Delay {
     return this.#horizon === undefined ? undefined : dueOf(this.#horizon, this.#options.prefix)
   }
 
+  /** When the last message in memory is due that has no time of its own; 0: there is none. Wall clock, ms. */
+  lastUntimedAtMs(): number {
+    for (let at = this.#window.size - 1; at >= 0; at--) {
+      const { batch, dueAtMs } = this.#window.at(at) as Waiting
+      if (headerOf(recordOf(batch), HEADER.deliverAt) === undefined) return dueAtMs
+    }
+    return 0
+  }
+
   get inMemory(): number {
     return this.#window.size
   }

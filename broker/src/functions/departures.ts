@@ -30,6 +30,9 @@ export type Forward = (
 /** Finds the recipients of a dead letter that goes through an exchange. Undefined: they are not known yet. */
 export type RouteLetter = (record: NewRecord, to: LetterAddress) => DeadLetterRoute | undefined
 
+/** `stayed`: a redrive has no queue for it. `recalled`: the limit by which it had to leave holds no more. */
+export type Departed = 'moved' | 'dropped' | 'stayed' | 'recalled'
+
 export interface DeparturesOptions {
   readonly queue: string
   readonly id: number
@@ -40,7 +43,7 @@ export interface DeparturesOptions {
   /** The target of a redrive; undefined: the queue that each message came from. */
   readonly redriveTo: () => string | undefined
   /** Runs when the message has arrived, or is back. */
-  readonly onDone: (entry: Entry, outcome: 'moved' | 'dropped' | 'stayed') => void
+  readonly onDone: (entry: Entry, outcome: Departed) => void
   readonly onError: (error: Error) => void
 }
 
@@ -161,6 +164,11 @@ export class Departures {
     }
     const isRedriven = reason === 'redrive'
     const to = record && (isRedriven ? (redriveTo() ?? originOf(record)) : deadLetterQueue)
+    const isUnlimited = reason === 'deliveries' && store.policy.deliveriesMax === undefined
+    if (record !== undefined && to === undefined && isUnlimited) {
+      this.#finish(entry, 'recalled')
+      return undefined
+    }
     if (record === undefined || to === undefined) {
       // Nowhere to go: the dead-letter queue was taken away meanwhile.
       this.#finish(entry, isRedriven && record !== undefined ? 'stayed' : 'dropped')
@@ -253,11 +261,11 @@ export class Departures {
     return this.#options.store.leaving.has(entry)
   }
 
-  #finish(entry: Entry, outcome: 'moved' | 'dropped' | 'stayed'): void {
+  #finish(entry: Entry, outcome: Departed): void {
     const { store, onDone } = this.#options
     if (!store.leaving.has(entry)) return
     store.batch(() => {
-      if (outcome === 'stayed') store.stay(entry)
+      if (outcome === 'stayed' || outcome === 'recalled') store.stay(entry)
       else store.finish(entry)
       onDone(entry, outcome)
     })

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import { HEADER } from '../core/queues/headers.ts'
 import type { QueuePolicy } from '../core/queues/queue-policy.ts'
-import { QueueBench } from '../testing/queue-fixtures.ts'
+import { QUEUE, QueueBench } from '../testing/queue-fixtures.ts'
 
 const DEAD = 'default/dead'
 
@@ -44,4 +44,47 @@ test('a message that asked for a delay begins to age when it is due', async () =
   expect(await bench.figures()).toMatchObject({ ready: 1 })
   await bench.clock.advance(1_000)
   expect(await bench.drain(DEAD)).toEqual(['late'])
+})
+
+test('a message that waits for a dead-letter queue that is gone is back when the limit is lifted', async () => {
+  const bench = await benchOf({ deliveriesMax: 1, leaseMs: 100 })
+  bench.policies.delete(DEAD)
+  await bench.send(['a'])
+  await bench.receive()
+  await bench.clock.advance(2_000)
+  expect(await bench.receive()).toEqual([])
+  bench.define(QUEUE)
+  await bench.own()
+  await bench.clock.advance(2_000)
+  expect(await bench.drain()).toEqual(['a'])
+})
+
+test.each([false, true])(
+  'a shorter delay keeps the order of a group (new owner: %s)',
+  async (isMoved) => {
+    const bench = await benchOf({ order: 'group', delayMs: 3_000 })
+    const group = { [HEADER.group]: 'g' }
+    await bench.send([['a', group]])
+    await bench.send([['timed', { [HEADER.deliverAt]: String(bench.clock.wallMs() + 60_000) }]])
+    bench.define(QUEUE, { order: 'group' })
+    if (isMoved) await bench.own()
+    await bench.send([['b', group]])
+    await bench.clock.advance(3_000)
+    await bench.send([['c', group]])
+    expect(await bench.drain()).toEqual(['a', 'b', 'c'])
+  },
+)
+
+test('a redrive that fails counts the messages that it has moved', async () => {
+  const bench = await benchOf({})
+  await bench.send(['a'])
+  await bench.settle('reject', await bench.receive())
+  await bench.clock.advance(100)
+  await bench.send(['never was elsewhere'], DEAD)
+  const start = { kind: 'start', to: undefined, perSecondMax: undefined } as const
+  await bench.handle({ kind: 'redrive', redrive: start }, DEAD)
+  await bench.clock.advance(3_000)
+  const reply = await bench.handle({ kind: 'redrive', redrive: { kind: 'list' } }, DEAD)
+  expect(reply).toMatchObject({ tasks: [{ state: 'failed', moved: 1 }] })
+  expect(await bench.drain()).toEqual(['a'])
 })

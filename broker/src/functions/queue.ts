@@ -38,7 +38,7 @@ import { isNewerLease, type ReceiptHandle, sameLease } from '../core/queues/rece
 import type { AppendOutcome, CommitOutcome } from '../core/shard-writer.ts'
 import type { Consumer } from './consumer.ts'
 import { deduplicationKey, transactionKey } from './deduplication.ts'
-import { Departures, type Forward, type RouteLetter } from './departures.ts'
+import { type Departed, Departures, type Forward, type RouteLetter } from './departures.ts'
 import { AHEAD_MS, AHEAD_MS_MAX, TOGETHER_MS } from './due-time.ts'
 import { BESIDE_LOG, Entry, type LeavingReason } from './entry.ts'
 import { expiresAtMs } from './expiry.ts'
@@ -92,6 +92,8 @@ export class Queue {
   #caring = false
   /** The last message was too much, and is dead-lettered. */
   #isOverflow = false
+  /** When the last message is due that the delay of an ordered queue holds back. Wall clock, ms. */
+  #heldUntilMs = 0
   readonly #expiry: DeadlineTimer
   readonly #reservations: Reservations
 
@@ -139,6 +141,7 @@ export class Queue {
     await this.store.each(this.store.keys.prepared, (key, value) =>
       this.transactions.restore(key, value),
     )
+    if (this.store.policy.order === 'group') this.#heldUntilMs = this.store.delay.lastUntimedAtMs()
     const tasks: Uint8Array[] = []
     await this.store.each(this.store.keys.redrives, (_key, value) => tasks.push(value))
     this.redrives.restore(tasks.map((value) => JSON.parse(Buffer.from(value).toString())))
@@ -492,8 +495,15 @@ export class Queue {
   #store(record: NewRecord, isOverflow: boolean): string {
     const { store } = this
     const { policy, nowMs } = store
-    const dueAtMs = numberHeader(record, HEADER.deliverAt) ?? nowMs + policy.delayMs
-    if (dueAtMs > nowMs && !isOverflow) return store.delay.add(record, dueAtMs)
+    const ownAtMs = numberHeader(record, HEADER.deliverAt)
+    const isInTurn = ownAtMs === undefined && policy.order === 'group'
+    // A delay that was made shorter must not let a message pass those that wait.
+    const isBehind = isInTurn && (store.delay.nextDueAtMs ?? Infinity) <= this.#heldUntilMs
+    const dueAtMs = ownAtMs ?? Math.max(nowMs + policy.delayMs, isBehind ? this.#heldUntilMs : 0)
+    if ((dueAtMs > nowMs || isBehind) && !isOverflow) {
+      if (isInTurn) this.#heldUntilMs = Math.ceil(dueAtMs)
+      return store.delay.add(record, dueAtMs)
+    }
     const level = levelOf(policy, numberHeader(record, HEADER.priority))
     const offset = store.append(record, level)
     this.#isOverflow = isOverflow
@@ -674,7 +684,8 @@ export class Queue {
       .catch((error: unknown) => this.#failed(error))
   }
 
-  #departed(entry: Entry, outcome: 'moved' | 'dropped' | 'stayed'): void {
+  #departed(entry: Entry, outcome: Departed): void {
+    if (outcome === 'recalled') this.#options.clock.defer(() => this.wake())
     if (entry.reason !== 'redrive' && outcome !== 'stayed') return
     if (outcome === 'moved') {
       this.#write(this.redrives.moved())

@@ -106,7 +106,8 @@ export class Redrives {
   }
 
   moved(): readonly Operation[] {
-    const task = this.#active
+    // Messages that were under way when a task failed still arrive.
+    const task = this.#active ?? this.#tasks.at(-1)
     if (task === undefined) return []
     task.moved++
     return [this.#put(task)]
