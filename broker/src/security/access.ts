@@ -83,6 +83,8 @@ export function homeOf(access: Access | undefined): string {
 export class Access {
   readonly user: string
   readonly tenant: string
+  /** The user administers its tenant. */
+  readonly isAdministrator: boolean
   readonly #client: ClientPlace
   readonly #rulesOf: RulesOf
   #rules: readonly Rule[] | undefined
@@ -92,7 +94,12 @@ export class Access {
   #isPlain = true
   readonly #decisions = new Map<string, boolean>()
 
-  constructor(user: string, client: ClientPlace & { readonly tenant?: string }, rulesOf: RulesOf) {
+  constructor(
+    user: string,
+    client: ClientPlace & { readonly tenant?: string; readonly isAdministrator?: boolean },
+    rulesOf: RulesOf,
+  ) {
+    this.isAdministrator = client.isAdministrator === true
     this.tenant = client.tenant ?? DEFAULT_TENANT
     this.user = user
     this.#client = client

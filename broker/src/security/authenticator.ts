@@ -456,7 +456,8 @@ export class Authenticator {
 }
 
 function adminAccess(user: string, client: ClientPlace & { tenant: string }): Access | undefined {
-  return client.tenant === DEFAULT_TENANT ? undefined : new Access(user, client, () => EVERYTHING)
+  if (client.tenant === DEFAULT_TENANT) return undefined
+  return new Access(user, { ...client, isAdministrator: true }, () => EVERYTHING)
 }
 
 function placeOf({ clientId, remoteAddress: address }: Credentials): ClientPlace {

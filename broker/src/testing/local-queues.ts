@@ -106,6 +106,7 @@ export class LocalQueues implements Queues {
       policy: { ...DEFAULT_QUEUE_POLICY, ...change.policy },
       bindings: change.bindings ?? [],
       dialects: change.dialects ?? {},
+      stream: change.stream,
       lifetime: change.lifetime,
     }
     this.#known.set(queueKey(tenant, name), queue)

@@ -9,7 +9,7 @@ import type { AskOptions, KnownQueue, Queues } from '../../core/queues/queues.ts
 import type { Access } from '../../security/access.ts'
 import type { AdmissionPort } from '../shared/admission.ts'
 import type { ProtocolLatencies } from '../shared/protocol-server.ts'
-import { noSuchQueue } from './errors.ts'
+import { noSuchQueue, SqsError } from './errors.ts'
 import { isQueueName, parseQueueUrl, type QueueName, tenantOf } from './mapping.ts'
 import { isSeenFrom, placesOf } from './regions.ts'
 
@@ -101,6 +101,10 @@ export async function ask<K extends QueueReply['kind']>(
   queue: KnownQueue,
   { kind, request, signal }: { kind: K; request: QueueRequest; signal?: AbortSignal },
 ): Promise<Extract<QueueReply, { kind: K }>> {
+  // The core's refusal would be told as throttling, which clients try again.
+  if (queue.stream !== undefined && request.kind !== 'figures') {
+    throw new SqsError('UnsupportedOperation', `The queue ${queue.name} is a stream.`)
+  }
   const options: AskOptions = { tenant: queue.tenant, ...(signal && { signal }) }
   const isAdministrative = request.kind === 'purge' || request.kind === 'redrive'
   const queues = isAdministrative ? queuesOf(call) : call.services.queues

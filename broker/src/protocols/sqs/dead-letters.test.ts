@@ -52,6 +52,21 @@ describe.each(FORMS)('in the %s form', (form) => {
       })
     })
 
+    test('do not go to a stream, which would never take them', async () => {
+      const { dead, source } = await deadLettered(1)
+      const stream = { retentionMs: undefined, retentionBytes: undefined, segmentBytes: undefined }
+      await bench.queues.create('log', { stream })
+      const Attributes = { RedrivePolicy: redrive('log') }
+      const set = new SetQueueAttributesCommand({ QueueUrl: source, Attributes })
+      expect((await refusal(user.client.send(set)))?.message).toMatch('same type')
+      const move = new StartMessageMoveTaskCommand({
+        SourceArn: arn(dead),
+        DestinationArn: arn('log'),
+      })
+      expect((await refusal(user.client.send(move)))?.message).toMatch('DestinationArn')
+      expect((await refusal(user.send('log', 'm')))?.message).toMatch('The queue log is a stream')
+    })
+
     test('are moved back, or elsewhere, with progress', async () => {
       const { dead, source } = await deadLettered(3)
       const started = await user.client.send(

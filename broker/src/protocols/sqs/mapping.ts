@@ -91,6 +91,16 @@ export function isFifo({ policy }: Pick<KnownQueue, 'policy'>): boolean {
   return policy.order === 'group'
 }
 
+/**
+ * A queue that is bound to just one address stands for it: what is sent to the queue is published there. Not for an
+ * ordered queue: its answers tell what the queue has made of the message.
+ */
+export function addressOf(queue: KnownQueue): string | undefined {
+  const [only, ...more] = queue.bindings
+  if (only === undefined || more.length > 0 || /[+#]/.test(only) || isFifo(queue)) return undefined
+  return only
+}
+
 export interface Sending {
   readonly messageId: string
   /** Sender, as bytes. */

@@ -5,6 +5,7 @@ import { type Call, findQueue } from './call.ts'
 import { invalidValue, type SqsError } from './errors.ts'
 import { arnOf, isFifo, parseArn, tenantOf } from './mapping.ts'
 import { nameOf, type Subject } from './regions.ts'
+import { authorizeSend } from './rights.ts'
 
 /** Throws SqsError InvalidParameterValue. */
 export function redriveChange(
@@ -33,7 +34,9 @@ export function redriveChange(
   if (target === undefined || target.tenant !== queue.tenant) {
     throw refuse('Dead letter target does not exist.')
   }
-  if (isFifo(target) !== isFifoQueue) {
+  // A queue sends its dead letters for whoever gives it the policy.
+  authorizeSend(call, 'SendMessage', target)
+  if (target.stream !== undefined || isFifo(target) !== isFifoQueue) {
     throw refuse('Dead-letter queue must be same type of queue as the source queue.')
   }
   if (!allows(target, queue)) {

@@ -6,6 +6,7 @@ import {
   ReceiveMessageCommand,
   SendMessageCommand,
   SetQueueAttributesCommand,
+  StartMessageMoveTaskCommand,
 } from '@aws-sdk/client-sqs'
 import { Sha256 } from '@smithy/core/checksum'
 import { SignatureV4 } from '@smithy/signature-v4'
@@ -143,6 +144,81 @@ describe('users', () => {
     expect((await refusal(as('ann').send(send(url))))?.message).toMatch('not authorized')
     const denial = set(JSON.stringify({ Statement: statement('Deny', 'ann', { Condition }) }))
     expect((await refusal(denial))?.name).toBe('InvalidAttributeValue')
+  })
+
+  const arn = (name: string) => `arn:aws:sqs:eu-west-1:000000000000:${name}`
+  const set = (QueueUrl: string, name: 'Policy' | 'RedrivePolicy', value: object) =>
+    new SetQueueAttributesCommand({ QueueUrl, Attributes: { [name]: JSON.stringify(value) } })
+  const redrive = (url: string, to: string) =>
+    set(url, 'RedrivePolicy', { deadLetterTargetArn: arn(to), maxReceiveCount: 1 })
+  const policy = (url: string, Effect: string, more: object = {}) =>
+    set(url, 'Policy', { Statement: { Effect, Principal: '*', Action: 'sqs:*', ...more } })
+
+  test('send dead letters, and move them back, only where they may send', async () => {
+    const { bench, resources, as, url } = await withUsers()
+    await bench.queues.create('dead', {})
+    resources.set('permission', 'p1', { user: 'ann', action: 'all', pattern: 'queues/q' })
+    expect((await refusal(as('ann').send(redrive(url, 'dead'))))?.message).toMatch(
+      `sqs:SendMessage on the resource: ${arn('dead')}`,
+    )
+    resources.set('permission', 'p2', { user: 'ann', action: 'publish', pattern: 'queues/dead' })
+    await as('ann').send(redrive(url, 'dead'))
+
+    resources.set('permission', 'p3', { user: 'bob', action: 'all', pattern: 'queues/dead' })
+    const back = new StartMessageMoveTaskCommand({ SourceArn: arn('dead') })
+    expect((await refusal(as('bob').send(back)))?.message).toMatch(
+      `sqs:SendMessage on the resource: ${arn('q')}`,
+    )
+    resources.set('permission', 'p4', { user: 'bob', action: 'publish', pattern: 'queues/q' })
+    await as('bob').send(back)
+  })
+
+  test('of another tenant do not publish at an address by their own rules', async () => {
+    const { bench, resources, as, url } = await withUsers()
+    resources.set('tenant', 'acme', { isIsolated: true })
+    resources.set('user', 'ann', { credentials: {}, tenant: 'acme', tags: ['tenant-admin'] })
+    await as('root').send(policy(url, 'Allow'))
+    await as('ann').send(send(url))
+    await bench.queues.change('q', () => ({ bindings: ['a/b'] }))
+    expect((await refusal(as('ann').send(send(url))))?.message).toMatch('the address a/b')
+  })
+
+  test('that administer a tenant are above its policies, and no others', async () => {
+    const { resources, as, url } = await withUsers()
+    resources.set('tenant', 'acme', { isIsolated: true })
+    resources.set('user', 'ann', { credentials: {}, tenant: 'acme', tags: ['tenant-admin'] })
+    const { QueueUrl = '' } = await as('ann').send(new CreateQueueCommand({ QueueName: 'q' }))
+    await as('ann').send(policy(QueueUrl, 'Deny'))
+    await as('ann').send(send(QueueUrl))
+    expect((await refusal(as('ann').send(send(url))))?.message).toMatch('not authorized')
+  })
+
+  test('cannot set a policy that would fail the requests of others', async () => {
+    const { as, url } = await withUsers()
+    for (const more of [{ Action: 1 }, { Resource: [{}] }, { Principal: { AWS: 222222222222 } }]) {
+      const refused = await refusal(as('root').send(policy(url, 'Allow', more)))
+      expect(refused?.name).toBe('InvalidAttributeValue')
+    }
+    await as('root').send(policy(url, 'Allow', { Principal: { Service: 'sns.amazonaws.com' } }))
+  })
+
+  test('are denied by a wildcard of their region a queue that has no region', async () => {
+    const { bench, resources, as } = await withUsers()
+    await bench.queues.create('any', {})
+    resources.set('permission', 'p1', { user: 'ann', action: 'all', pattern: '#' })
+    await as('root').send(policy('any', 'Deny', { Resource: arn('*') }))
+    expect((await refusal(as('ann').send(send('any'))))?.message).toMatch('not authorized')
+  })
+
+  test('only send to the exclusive queue of a connection', async () => {
+    const { bench, as } = await withUsers()
+    const lifetime = { exclusiveTo: 'a connection', untilUnused: false, idleMs: undefined }
+    await bench.queues.create('own', { lifetime })
+    await as('root').send(send('own'))
+    const own = { QueueUrl: 'own' }
+    const received = await refusal(as('root').send(new ReceiveMessageCommand(own)))
+    const deleted = await refusal(as('root').send(new DeleteQueueCommand(own)))
+    for (const refused of [received, deleted]) expect(refused?.message).toMatch('not authorized')
   })
 
   test('that are disabled, or gone, do not come in any more', async () => {

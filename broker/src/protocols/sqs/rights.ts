@@ -6,7 +6,7 @@ import type { KnownQueue } from '../../core/queues/queues.ts'
 import { ownOf } from './attributes.ts'
 import type { Call, Caller } from './call.ts'
 import { SqsError } from './errors.ts'
-import { accountOf, arnOf, DEFAULT_REGION, parseArn } from './mapping.ts'
+import { accountOf, addressOf, arnOf, DEFAULT_REGION, parseArn } from './mapping.ts'
 import type { ActionName } from './packets.ts'
 import { nameOf, type Subject } from './regions.ts'
 
@@ -51,10 +51,19 @@ export function authorize(call: Call, action: ActionName, queue: Subject): void 
   if (!mayUse(call.caller, action, queue)) throw denied(call, action, arnOf(queue, call.region))
 }
 
-/** Checks the right to publish to the address that the queue stands for. Throws SqsError AccessDenied. */
-export function authorizeAddress(call: Call, action: ActionName, address: string): void {
-  const { access } = call.caller
-  if (access === undefined || access.mayPublish(address, { qos: 1, retain: false })) return
+/** Checks the right to send, and to publish to the address that the queue stands for. Throws SqsError AccessDenied. */
+export function authorizeSend(
+  call: Call,
+  action: 'SendMessage' | 'SendMessageBatch',
+  queue: KnownQueue,
+): void {
+  authorize(call, action, queue)
+  const address = addressOf(queue)
+  const { access, account } = call.caller
+  if (address === undefined || access === undefined) return
+  // Rules speak of the addresses of their user's own account, and not of those that others call the same.
+  const isOwn = account === accountOf(queue.tenant)
+  if (isOwn && access.mayPublish(address, { qos: 1, retain: false })) return
   throw denied(call, action, `the address ${address}, for which the queue stands`)
 }
 
@@ -67,15 +76,19 @@ function denied(call: Call, action: ActionName, resource: string): SqsError {
 
 export function mayUse(caller: Caller, action: ActionName, queue: Subject): boolean {
   const { access, account } = caller
+  const right = RIGHTS[action]
+  // An exclusive queue is its connection's alone, but replies are sent to it.
+  const isExclusive = queue.lifetime?.exclusiveTo !== undefined
+  if (isExclusive && (right === 'receive' || right === 'manage')) return false
   // Without users everybody may do everything, and an administrator may always.
   if (access === undefined) return true
+  if (access.isAdministrator && access.tenant === queue.tenant) return true
   const policy = queue.dialects && ownOf(queue as KnownQueue)['Policy']
   const verdict = policy === undefined ? undefined : judge(policy, { caller, action, queue })
   if (verdict === 'deny') return false
   if (verdict === 'allow') return true
   if (account !== accountOf(queue.tenant)) return false
   const address = `queues/${nameOf(queue)}`
-  const right = RIGHTS[action]
   const maySend = right !== 'receive' && access.mayPublish(address)
   const mayReceive = right !== 'send' && access.maySubscribe(address)
   return right === 'manage' ? maySend && mayReceive : maySend || mayReceive
@@ -116,8 +129,11 @@ export function parsePolicy(text: string): PolicyDocument | undefined {
 function isStatement(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false
   if (!Object.keys(value).every((name) => FIELDS.includes(name))) return false
-  const { Effect, Principal, Action, Condition } = value as Partial<Statement>
-  if (Principal === undefined || Action === undefined) return false
+  const { Effect, Principal, Action, Resource = [], Condition } = value as Partial<Statement>
+  // A value of another type would fail every request that the policy is asked about, ListQueues among them.
+  const isMap = typeof Principal === 'object' && Principal !== null
+  const principals = isMap ? (Principal['AWS'] ?? []) : Principal
+  if (![principals, Action, Resource].flat().every((name) => typeof name === 'string')) return false
   return Effect === 'Allow' || (Effect === 'Deny' && Condition === undefined)
 }
 
@@ -167,7 +183,9 @@ function isOfQueue(pattern: string, queue: Subject): boolean {
   if (named !== undefined) {
     return named.account === accountOf(queue.tenant) && named.name === nameOf(queue)
   }
-  return wildcardMatches(pattern, arnOf(queue, DEFAULT_REGION))
+  // A queue without a region is seen from each, so also from that of the pattern.
+  const region = /^arn:[\w-]+:sqs:([\w-]+):/.exec(pattern)?.[1] ?? DEFAULT_REGION
+  return wildcardMatches(pattern, arnOf(queue, region))
 }
 
 function isPrincipal(principal: Statement['Principal'], caller: Caller): boolean {

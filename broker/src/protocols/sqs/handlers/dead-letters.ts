@@ -9,7 +9,7 @@ import { arnOf, parseArn, queueUrl } from '../mapping.ts'
 import type { Input, Output } from '../packets.ts'
 import { pageOf } from '../pages.ts'
 import { regionOf } from '../regions.ts'
-import { authorize } from '../rights.ts'
+import { authorize, authorizeSend } from '../rights.ts'
 
 export async function listDeadLetterSourceQueues(
   { QueueUrl, NextToken, MaxResults }: Input<'ListDeadLetterSourceQueues'>,
@@ -40,14 +40,17 @@ export async function startMessageMoveTask(
     const reason = `Must be between 1 and ${MOVES_PER_SECOND_MAX}, if provided.`
     throw invalidValue(perSecondMax, 'MaxNumberOfMessagesPerSecond', reason)
   }
-  if (sourcesOf(source, call).length === 0) {
+  const origins = sourcesOf(source, call)
+  if (origins.length === 0) {
     throw invalidParameter('Source queue must be configured as a Dead Letter Queue.')
   }
   const target =
     DestinationArn === undefined ? undefined : queueByArn(DestinationArn, 'DestinationArn', call)
+  // Without a destination the messages go back, each to any of these.
+  for (const to of target === undefined ? origins : [target]) authorizeSend(call, 'SendMessage', to)
   if (target !== undefined) {
-    authorize(call, 'SendMessage', target)
-    if (target.tenant !== source.tenant) throw noResource('DestinationArn')
+    if (target.tenant !== source.tenant || target.stream !== undefined)
+      throw noResource('DestinationArn')
     if (target.id === source.id) {
       throw invalidParameter('Source queue arn and destination queue arn cannot be the same.')
     }

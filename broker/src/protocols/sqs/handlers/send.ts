@@ -9,6 +9,7 @@ import { attributesMd5, md5 } from '../digest.ts'
 import { invalidParameter, invalidValue, SqsError, sqsErrorOf } from '../errors.ts'
 import { DELAY_SECONDS_MAX, MESSAGE_BYTES_MAX } from '../limits.ts'
 import {
+  addressOf,
   bytesOf,
   isFifo,
   publishedProperties,
@@ -19,7 +20,7 @@ import {
 } from '../mapping.ts'
 import { checkContent, sizeOf } from '../message-rules.ts'
 import type { Failure, Input, MessageContent, Output, SentContent } from '../packets.ts'
-import { authorize, authorizeAddress } from '../rights.ts'
+import { authorizeSend } from '../rights.ts'
 
 /** Throws SqsError, or rejects with it. Here and below what a request brought is let go before storage is waited for. */
 export function sendMessage(
@@ -80,17 +81,6 @@ async function batchAnswer(
     else successful.push({ Id, ...sent })
   }
   return { Successful: successful, ...(failed.length > 0 && { Failed: failed }) }
-}
-
-/** Throws SqsError AccessDenied. */
-function authorizeSend(
-  call: Call,
-  action: 'SendMessage' | 'SendMessageBatch',
-  queue: KnownQueue,
-): void {
-  authorize(call, action, queue)
-  const address = addressOf(queue)
-  if (address !== undefined) authorizeAddress(call, action, address)
 }
 
 /** The service has other words for it in a batch. */
@@ -228,16 +218,6 @@ async function answers(
         outcome !== undefined && isFifo(queue) ? sequenceNumber(outcome.sequence) : undefined,
     }
   })
-}
-
-/**
- * A queue that is bound to just one address stands for it: what is sent to the queue is published there. Not for an
- * ordered queue: its answers tell what the queue has made of the message.
- */
-function addressOf(queue: KnownQueue): string | undefined {
-  const [only, ...more] = queue.bindings
-  if (only === undefined || more.length > 0 || /[+#]/.test(only) || isFifo(queue)) return undefined
-  return only
 }
 
 function messageOf(
