@@ -36,12 +36,17 @@ afterEach(async () => {
 interface Served {
   readonly address: string
   readonly refusals: string[]
+  readonly refusedFrom: string[]
 }
 
 /** A storage node that brokers open links to; `check` of its health is for `callers`. */
 async function serve(tls: InternalTls | undefined, callers: Callers = ['broker']): Promise<Served> {
   const refusals: string[] = []
-  const onRefused = ({ reason }: { reason: string }): void => void refusals.push(reason)
+  const refusedFrom: string[] = []
+  const onRefused = ({ from, reason }: { from: string; reason: string }): void => {
+    refusals.push(reason)
+    refusedFrom.push(from)
+  }
   const rules = accessRules(HealthService, { check: callers, watch: [] })
   const grpc = new Server(serverAccess(tls, rules, onRefused))
   serveHealthAndReflection(grpc, [])('SERVING')
@@ -67,7 +72,7 @@ async function serve(tls: InternalTls | undefined, callers: Callers = ['broker']
     await port.close(0)
     grpc.forceShutdown()
   })
-  return { address: `127.0.0.1:${port.port}`, refusals }
+  return { address: `127.0.0.1:${port.port}`, refusals, refusedFrom }
 }
 
 async function link(address: string, security: PeerSecurity, senderId = 'b1'): Promise<void> {
@@ -179,6 +184,12 @@ test('a node that has a valid certificate of another role, or name, is not taken
     expect(await check(address, security)).toBe(status.UNAVAILABLE)
   }
   expect(await check(address, tls.towards('broker', 'b2'))).toBe(status.OK)
+})
+
+test('a node whose certificate is refused tells the address of the caller that hung up', async () => {
+  const { address, refusedFrom } = await serve(await trust.open(STORAGE, { days: -1 }))
+  await expect(link(address, (await trust.open(BROKER)).towards('storage'))).rejects.toThrow()
+  await expect.poll(() => refusedFrom).toEqual([expect.stringMatching(/^127\.0\.0\.1:\d+$/)])
 })
 
 test('a cluster changes to certificates node by node: old, optional and new ones reach each other', async () => {

@@ -137,11 +137,11 @@ export class InternalTls {
         accepted(socket, callers)
         return
       }
-      refused(socket, callers)
+      refused(addressed(socket), callers)
       socket.on('error', () => undefined).destroy()
     })
     server.on('tlsClientError', (error, socket) => {
-      refused(socket, error.message)
+      refused(addressed(socket), error.message)
       // Node leaves the socket open when the handshake has timed out.
       socket.destroy()
     })
@@ -358,4 +358,12 @@ function stampOf(directory: string): string {
     .map((name) => statSync(join(directory, name), { throwIfNoEntry: false }))
     .map((found) => `${found?.mtimeMs} ${found?.size} ${found?.ino}`)
     .join()
+}
+
+/**
+ * A caller that refuses our certificate hangs up, and a socket that is closed cannot be asked who it was. The plain one
+ * below it remembers what it was asked before the handshake; Node has no public way to it.
+ */
+function addressed(socket: TLSSocket & { readonly _parent?: Socket | null }): Socket {
+  return socket.remoteAddress === undefined ? (socket._parent ?? socket) : socket
 }
