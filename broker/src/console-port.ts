@@ -56,6 +56,7 @@ export function consolePortOf(parts: Parts): ConsolePort {
       )
       return versions
     },
+    packetBytesMax: () => parts.settings.get('limits.packet-bytes') ?? config.packetBytesMax,
     publish: (message) => inTime(messaging.publishAndWait(publishedOf(message, mappings))),
     listen: (filter, take) => listenTo(messaging, filter, take),
     headersOf: (message) => mappings.headersOf(message),

@@ -149,6 +149,8 @@ export interface ConsolePort extends OverviewPort {
   /** All or none. Rejects with BrokerError. */
   change(changes: readonly ResourceChange[], actor: Actor): Promise<void>
   history(setting: string): Promise<readonly placement.ResourceVersion[]>
+  /** Largest message that may be published now. */
+  packetBytesMax(): number
   /** Resolves when the message's QoS holds. */
   publish(message: PublishedMessage): Promise<void>
   /** Takes live messages of the whole cluster until the answer is called. */

@@ -79,6 +79,7 @@ function consolePort(): typeof port {
     flags: {},
     change: () => Promise.resolve(),
     history: () => Promise.resolve([]),
+    packetBytesMax: () => 1 << 23,
     publish: () => Promise.resolve(),
     listen: () => () => undefined,
     headersOf: () => [],
@@ -334,6 +335,18 @@ describe('the console', () => {
     expect(recorded).toEqual(code === 204 ? ['root disconnected alpha'] : [])
     const body = { user: 'root', password: 'x' }
     expect((await send('POST', 'session', { headers, body })).statusCode).toBe(code)
+  })
+
+  test('publishes nothing above limits.packet-bytes, address and headers included', async () => {
+    port.packetBytesMax = () => 1_024
+    const codeOf = async (more: object): Promise<number> => {
+      const payload = Buffer.alloc(1_023).toString('base64')
+      const body = { address: 'a', payload, encoding: 'base64', ...more }
+      return (await send('POST', 'messages', { body })).statusCode
+    }
+    expect(await codeOf({})).toBe(204)
+    expect(await codeOf({ address: 'é' })).toBe(400)
+    expect(await codeOf({ headers: { a: 'b' } })).toBe(400)
   })
 
   test('publishes text and bytes, and refuses addresses that are filters', async () => {

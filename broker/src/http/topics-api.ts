@@ -8,7 +8,7 @@ import { type Asked, described, paged, pageOf, requireFilter } from './described
 import { type EventStreams, frameOf } from './event-stream.ts'
 import { actorOf, mayRead, requireReader, visitorOf } from './gate.ts'
 import { LiveMessages } from './live-messages.ts'
-import type { ConsolePort } from './ports.ts'
+import type { ConsolePort, PublishedMessage } from './ports.ts'
 import { ProblemError } from './problem.ts'
 import { namedBy } from './schemas.ts'
 import { base64, shownHeaders } from './shown-message.ts'
@@ -257,14 +257,25 @@ function registerPublishing(app: FastifyInstance, port: ConsolePort): void {
       if (Buffer.byteLength(address) > ADDRESS_BYTES_MAX) {
         throw new ProblemError('bad-request', `an address has up to ${ADDRESS_BYTES_MAX} bytes`)
       }
-      await port.publish({
+      const message: PublishedMessage = {
         address,
         payload: Buffer.from(payload, encoding === 'text' ? 'utf8' : 'base64'),
         qos,
         retain,
         headers: Object.entries(headers).map(([name, value]) => [name, Buffer.from(value)]),
-      })
+      }
+      requireWithin(message, port.packetBytesMax())
+      await port.publish(message)
       return reply.code(204).send()
     },
   )
+}
+
+/** The parts that a packet would carry count, not their spelling in JSON or base64. */
+function requireWithin({ address, payload, headers }: PublishedMessage, bytesMax: number): void {
+  let bytes = Buffer.byteLength(address) + payload.byteLength
+  for (const [name, value] of headers) bytes += Buffer.byteLength(name) + value.byteLength
+  if (bytes <= bytesMax) return
+  const detail = `a message of ${bytes} bytes; limits.packet-bytes allows ${bytesMax}`
+  throw new ProblemError('bad-request', detail)
 }
