@@ -17,6 +17,9 @@ describe('Rewriter', () => {
     ['%c/#', 'mine/$1', 'c1/x', 'mine/x'],
     ['a/+', 'x', 'a/b/c', 'a/b/c'],
     ['#', 'x/$1', '$SYS/a', '$SYS/a'],
+    ['+/#', 'x/$1/$2', '$SYS/a', '$SYS/a'],
+    ['a/#', 'x/$1', '$delayed/5/a/1', '$delayed/5/x/1'],
+    ['+/#', 'x/$1/$2', '$delayed/5/a/1', '$delayed/5/x/a/1'],
     ['a', 'x/+', 'a', 'a'],
     ['a', '$9', 'a', 'a'],
   ])('topic: rule %s to %s makes of %s %s', (filter, target, topic, expected) => {
@@ -32,6 +35,7 @@ describe('Rewriter', () => {
     ['a/+', 'x/$1', 'a/#', 'a/#'],
     ['a/#', '$1/x', 'a/#', 'a/#'],
     ['a/#', 'x/$1', '$share/g/a/1', '$share/g/x/1'],
+    ['a/#', 'x/$1', '$queue/a/1', '$queue/x/1'],
     ['a/#', 'x/$1', '$exclusive/a/1', '$exclusive/x/1'],
   ])('filter: rule %s to %s makes of %s %s', (filter, target, asked, expected) => {
     const rules = [rule(filter, target)]

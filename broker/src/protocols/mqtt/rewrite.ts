@@ -3,6 +3,7 @@
  * names and the first that fits counts. Wildcards of a rule's filter capture, `$1` to `$9` in its target stand for what
  * they caught, `%c` and `%u` for the client's id and user. No regular expressions, so no rule can take long.
  */
+import { delayedTopic } from './delayed.ts'
 
 export interface RewriteRule {
   readonly action: 'publish' | 'subscribe' | 'all'
@@ -44,7 +45,7 @@ export class Rewriter {
     this.#known ??= new Map()
     const known = this.#known.get(topic)
     if (known !== undefined) return known
-    const address = this.#rewritten(topic, 'publish') ?? topic
+    const address = this.#rewritten(topic, 'publish') ?? this.#rewrittenDelayed(topic) ?? topic
     if (this.#known.size >= KNOWN_MAX) this.#known.clear()
     this.#known.set(topic, address)
     return address
@@ -53,7 +54,7 @@ export class Rewriter {
   /** Rewrites a filter; for a shared or exclusive subscription the filter within. */
   filter(filter: string): string {
     if (!this.#refresh()) return filter
-    const prefix = /^(?:\$share\/[^/]+\/|\$exclusive\/)/.exec(filter)?.[0] ?? ''
+    const prefix = /^(?:\$share\/[^/]+\/|\$queue\/|\$exclusive\/)/.exec(filter)?.[0] ?? ''
     const inner = filter.slice(prefix.length)
     return prefix + (this.#rewritten(inner, 'subscribe') ?? inner)
   }
@@ -82,6 +83,14 @@ export class Rewriter {
     return undefined
   }
 
+  /** A delayed message goes where it would go without its delay. */
+  #rewrittenDelayed(topic: string): string | undefined {
+    const delayed = delayedTopic(topic)
+    if (delayed === undefined || delayed === 'malformed') return undefined
+    const inner = this.#rewritten(delayed.topic, 'publish')
+    return inner === undefined ? undefined : topic.slice(0, -delayed.topic.length) + inner
+  }
+
   #filled(text: string): string {
     return text.replaceAll('%c', this.#names.clientId).replaceAll('%u', this.#names.user)
   }
@@ -89,13 +98,15 @@ export class Rewriter {
 
 /** Texts that the wildcards of the filter stand for; undefined: it does not match. */
 function captures(filter: string, text: string): readonly string[] | undefined {
+  // [MQTT-4.7.2-1]
+  if (text.startsWith('$') && /^[+#]/.test(filter)) return undefined
   const wanted = filter.split('/')
   const levels = text.split('/')
   const caught: string[] = []
   for (const [at, level] of wanted.entries()) {
     if (level === '#') {
       caught.push(levels.slice(at).join('/'))
-      return at === 0 && text.startsWith('$') ? undefined : caught
+      return caught
     }
     const other = levels[at]
     if (other === undefined || (other === '#' && level !== '#')) return undefined
