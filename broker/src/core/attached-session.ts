@@ -165,6 +165,10 @@ export class AttachedSession implements Subscriber {
     if (own.length > 0) await this.#context.subscribeLive(own)
   }
 
+  get will(): Will | undefined {
+    return this.#request.will
+  }
+
   /** Shared subscriptions of the session. */
   get groupCount(): number {
     return this.#groups?.size ?? 0
@@ -292,8 +296,8 @@ export class AttachedSession implements Subscriber {
   async unsubscribe(filters: readonly string[]): Promise<readonly boolean[]> {
     const shared: Promise<void>[] = []
     const existed = filters.map((filter) => {
-      if (isShared(filter)) shared.push(this.#memberships.leave(filter))
-      else this.#context.unsubscribeLive(this, filter)
+      if (!isShared(filter)) this.#context.unsubscribeLive(this, filter)
+      else if (this.#subscriptions?.has(filter)) shared.push(this.#memberships.leave(filter))
       return this.#subscriptions?.delete(filter) === true
     })
     if (this.durable) await this.#call((to) => ({ kind: 'unsubscribe', to, filters }))

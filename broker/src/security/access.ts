@@ -118,6 +118,14 @@ export class Access {
     return this.ruleToSubscribe(filter, qos)?.allow === true
   }
 
+  /** Whether some subscription that is allowed could bring a message of the address. */
+  mayReceive(address: string): boolean {
+    this.#refresh()
+    return this.#decided(`\0${address}\0`, () =>
+      [0, 1, 2].some((qos) => this.maySubscribe(address, qos)),
+    )
+  }
+
   /** With one address, or one of the others by its name; in any manner. */
   may(operation: Operation, on: Subject | TenantSubject, name: string): boolean {
     this.#refresh()
@@ -255,7 +263,7 @@ function fits(rule: Rule, { qos, retain }: Manner): boolean {
 function filledIn(pattern: string, names: Readonly<Record<string, string>>): string | undefined {
   const levels: string[] = []
   for (const level of pattern.split('/')) {
-    const name = names[level]
+    const name = Object.hasOwn(names, level) ? names[level] : undefined
     if (name !== undefined && /[/+#]/.test(name)) return undefined
     levels.push(name ?? level)
   }

@@ -60,8 +60,9 @@ export class GroupMemberships {
     await this.#join(subscription)
   }
 
+  /** A durable session is a member also when this connection has not joined yet. */
   async leave(group: string): Promise<void> {
-    if (!this.#groups.delete(group)) return
+    this.#groups.delete(group)
     await this.#leave(group, true)
   }
 

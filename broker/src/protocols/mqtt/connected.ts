@@ -10,6 +10,7 @@ import type { ClientRates, Sent } from '../shared/rates.ts'
 import type { Identity } from './handlers/authenticate.ts'
 import { Inbound } from './inbound.ts'
 import { OUTGOING_ALIASES_MAX, WINDOW_3X, WINDOW_MAX } from './limits.ts'
+import { ruledFilter } from './mapping.ts'
 import { Outbound } from './outbound.ts'
 import type { ConnectPacket } from './packets.ts'
 import { Rewriter } from './rewrite.ts'
@@ -84,6 +85,7 @@ export class Connected {
       to: this.#to,
       window: windowOf(this.connect),
       aliasesMax: Math.min(topicAliasMaximum, OUTGOING_ALIASES_MAX),
+      access: this.access,
     })
     outbound.attach(this.session)
     this.#outbound = outbound
@@ -148,6 +150,18 @@ export class Connected {
     sum.acknowledged += this.#outbound.acknowledgements
     sum.redelivered += this.#outbound.redelivered
   }
+}
+
+/** Filters of the session that are not allowed any more, at the QoS that they have. */
+export function forbiddenOf(
+  session: AttachedSession,
+  access: Access | undefined,
+): readonly string[] {
+  if (access === undefined) return []
+  return session
+    .subscriptions()
+    .filter(({ filter, qos }) => !access.maySubscribe(ruledFilter(filter), qos))
+    .map(({ filter }) => filter)
 }
 
 /** Before MQTT 5 a session either ends with its connection or is kept. */

@@ -135,6 +135,25 @@ describe('auto-subscription', () => {
     }
   })
 
+  test('leaves a session the higher QoS that its client asked for', async () => {
+    bench.put('auto-subscription', 'a', { topic: 'orders' })
+    const again = { clientId: 'auto-higher', clean: false }
+    await (await connected(keeps, again)).subscribe('orders', 1)
+    const back = await connected(keeps, again)
+    back.publish('orders', 'x', { qos: 1, messageId: 1 })
+    expect((await back.next('publish')).qos).toBe(1)
+  })
+
+  test('that is shared needs the right to its filter', async () => {
+    bench.put('auto-subscription', 'a', { topic: '$share/all/may/constructor' })
+    bench.put('user', 'u', { tags: [], credentials: {} })
+    bench.set('security.anonymous', 'always')
+    bench.put('permission', 'r', { user: '*', action: 'all', pattern: 'may/#', allow: true })
+    const client = await connected()
+    client.publish('may/constructor', 'x')
+    expect((await client.next('publish')).topic).toBe('may/constructor')
+  })
+
   test('gives nobody what is not allowed', async () => {
     bench.put('auto-subscription', 'a', { topic: 'secret' })
     bench.put('user', 'u', { tags: [], credentials: {} })

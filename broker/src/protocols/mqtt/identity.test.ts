@@ -58,6 +58,10 @@ describe('a client id', () => {
     expect(await codeOf(as('bob', { clientId: 'valve' }))).toBe(0)
   })
 
+  test('is never that of the session of a bridge', async () => {
+    expect(await codeOf({ clientId: '$bridge/site' })).toBe(ReasonCode.clientIdentifierNotValid)
+  })
+
   test('is nobody’s while there are no users', async () => {
     await bench.connected({}, as('somebody', { clientId: 'open' }))
     expect(await codeOf(as('else', { clientId: 'open' }))).toBe(0)
@@ -93,6 +97,88 @@ describe('rights by QoS and retain', () => {
     expect((await ann.next('pubrec')).reasonCode).toBe(0x87)
     const will = { topic: 'fleeting/will', payload: Buffer.from('x'), qos: 0, retain: true }
     expect(await codeOf(as('ann', { will }))).toBe(0x87)
+  })
+})
+
+describe('rights that change', () => {
+  const keeps = { sessionExpiryInterval: 100 }
+  const deny = (pattern: string, more: object = {}): void =>
+    bench.put('permission', pattern, { user: 'ann', action: 'all', pattern, allow: false, ...more })
+  const annAs = (clientId: string) => bench.connected(keeps, as('ann', { clientId, clean: false }))
+
+  async function publish(...topics: string[]): Promise<void> {
+    const bob = await bench.connected({}, as('bob'), 1)
+    for (const topic of topics) {
+      bob.publish(topic, 'x', { qos: 1, messageId: 1 })
+      await bob.next('puback')
+    }
+  }
+
+  test('leave a subscription alone that is allowed at its QoS only', async () => {
+    users('ann', 'bob')
+    const ann = await annAs('by-qos')
+    await ann.subscribe('sure/a', 1)
+    deny('sure/#', { qos: [0] })
+    await ann.ping()
+    const back = await annAs('by-qos')
+    await publish('sure/a')
+    expect((await back.next('publish')).topic).toBe('sure/a')
+  })
+
+  test('end a subscription that is denied at its QoS only', async () => {
+    users('ann')
+    const ann = await bench.connected({}, as('ann'))
+    await ann.subscribe('low/a', 2)
+    deny('low/#', { qos: [2] })
+    expect((await ann.next('disconnect')).reasonCode).toBe(ReasonCode.notAuthorized)
+  })
+
+  test('keep from a client what its inbox took while it was away', async () => {
+    users('ann', 'bob')
+    const ann = await annAs('away')
+    await ann.subscribe('away/secret', 1)
+    await ann.subscribe('away/open', 1)
+    ann.send({ cmd: 'disconnect' })
+    await ann.closed()
+    deny('away/secret')
+    await publish('away/secret', 'away/open')
+    const back = await annAs('away')
+    expect((await back.next('publish')).topic).toBe('away/open')
+  })
+
+  test('take a session out of its shared subscription, which then keeps nothing for it', async () => {
+    users('ann', 'bob')
+    const ann = await annAs('member')
+    await ann.subscribe('$share/g/jobs/#', 1)
+    deny('jobs/#')
+    await ann.closed()
+    await annAs('member')
+    await publish('jobs/early')
+    const bob = await bench.connected({}, as('bob'))
+    await bob.subscribe('$share/g/jobs/#', 1)
+    await publish('jobs/late')
+    expect((await bob.next('publish')).topic).toBe('jobs/late')
+  })
+
+  test('end a connection without the will that it may not publish any more', async () => {
+    users('ann', 'bob')
+    const bob = await bench.connected({}, as('bob'))
+    await bob.subscribe('last/#', 1)
+    const will = { topic: 'last/will', payload: Buffer.from('x'), qos: 1 }
+    const ann = await bench.connected({}, as('ann', { clientId: 'testator', will }))
+    deny('last/will')
+    expect((await ann.next('disconnect')).reasonCode).toBe(ReasonCode.notAuthorized)
+    // The next connection waits for the end of the one before, and for its will.
+    await bench.connected({}, as('ann', { clientId: 'testator' }))
+    await publish('last/word')
+    expect((await bob.next('publish')).topic).toBe('last/word')
+  })
+
+  test('hold for a level that is called like a property of every object', async () => {
+    users('ann')
+    deny('class/constructor')
+    const ann = await bench.connected({}, as('ann'))
+    expect((await ann.subscribe('class/constructor')).granted).toEqual([ReasonCode.notAuthorized])
   })
 })
 

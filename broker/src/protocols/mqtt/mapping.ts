@@ -158,7 +158,7 @@ export function systemMessage(address: string, text: string, nowMs: number): Mes
 export function filledIn(template: string, names: Readonly<Record<string, string>>): string {
   return template
     .split('/')
-    .map((level) => names[level] ?? level)
+    .map((level) => (Object.hasOwn(names, level) ? names[level] : level))
     .join('/')
 }
 

@@ -15,6 +15,8 @@ import {
 } from '../../core/message.ts'
 import { OffsetRing } from '../../core/offset-ring.ts'
 import type { Delivery } from '../../core/ports/connections.ts'
+import { unqualified } from '../../core/tenants.ts'
+import type { Access } from '../../security/access.ts'
 import { encodeAck } from './codec/encode.ts'
 import { type MqttError, violation } from './codec/mqtt-error.ts'
 import { writeMessage } from './deliver.ts'
@@ -32,6 +34,8 @@ export interface OutboundOptions {
   readonly window: number
   /** Topic aliases that it takes; 0 none. */
   readonly aliasesMax: number
+  /** Undefined: everything is allowed. */
+  readonly access?: Access | undefined
 }
 
 interface Waiting {
@@ -67,6 +71,7 @@ export class Outbound {
   readonly #services: FlowServices
   readonly #to: OtherSide
   readonly #window: number
+  readonly #access: Access | undefined
   /** By packet id. */
   #flights: OffsetRing | undefined
   #live = new LiveFlights()
@@ -89,13 +94,14 @@ export class Outbound {
   #finishedBefore = 0
   /** It has been behind for longer than the policy has patience. */
   isSlow = false
-  /** At-most-once messages that the client was too slow for, messages larger than it takes, and expired ones. */
+  /** At-most-once messages that the client was too slow for, messages larger than it takes, expired and forbidden ones. */
   dropped = 0
 
   constructor(options: OutboundOptions) {
     this.#services = options.services
     this.#to = options.to
     this.#window = options.window
+    this.#access = options.access
     const { aliasesMax } = options
     if (aliasesMax > 0) this.#aliases = new OutgoingAliases(aliasesMax)
   }
@@ -207,8 +213,18 @@ export class Outbound {
       const how = { qos, retain, identifiers, packetId, duplicate: delivery.redelivered }
       const state = qos === 2 ? InboxState.publishedExactlyOnce : InboxState.published
       flights.set(packetId, flightOf(delivery.offset, state))
-      if (!this.#write(message, how)) this.#finish(packetId)
+      if (this.#isForbidden(delivery)) {
+        this.dropped++
+        this.#finish(packetId)
+      } else if (!this.#write(message, how)) this.#finish(packetId)
     }
+  }
+
+  /** An inbox fills while its client is away, whatever becomes of the client's rights. */
+  #isForbidden({ message, redelivered }: Delivery): boolean {
+    // The client may hold the packet id of an exactly-once message that was begun, until it is released.
+    if (this.#access === undefined || (redelivered && message.qos === 2)) return false
+    return !this.#access.mayReceive(unqualified(message.address))
   }
 
   /** PUBACK, PUBREC or PUBCOMP. Throws MqttError for one that the message under the id cannot have. */

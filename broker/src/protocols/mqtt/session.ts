@@ -11,6 +11,7 @@ import { BrokerError } from '../../core/errors.ts'
 import type { GroupDelivery } from '../../core/groups/group-delivery.ts'
 import type { Message, Subscription } from '../../core/message.ts'
 import type { Delivery } from '../../core/ports/connections.ts'
+import { unqualified } from '../../core/tenants.ts'
 import type { Authenticator } from '../../security/authenticator.ts'
 import type { Bans } from '../../security/bans.ts'
 import type { AdmissionPort } from '../shared/admission.ts'
@@ -22,13 +23,12 @@ import { encode } from './codec/encode.ts'
 import type { MqttError } from './codec/mqtt-error.ts'
 import { violation } from './codec/mqtt-error.ts'
 import type { PacketSink, PublishView } from './codec/packet-reader.ts'
-import type { Connected } from './connected.ts'
+import { type Connected, forbiddenOf } from './connected.ts'
 import { reasonOf } from './errors.ts'
 import type { Flapping } from './flapping.ts'
 import { handlers } from './handlers/index.ts'
 import { MEMORY_WAIT_MS, PENDING_BYTES_USUAL } from './limits.ts'
 import type { MqttPeer } from './listeners.ts'
-import { ruledFilter } from './mapping.ts'
 import type { FlowServices, OtherSide, OutboundLimits } from './other-side.ts'
 import {
   type AckType,
@@ -332,13 +332,19 @@ export class MqttSession implements PacketSink, OtherSide {
     this.#connected?.outbound.push(deliveries)
   }
 
-  /** Checks the client's subscriptions after its rights have changed. */
+  /** Checks the client's will and subscriptions after its rights have changed. */
   checkAccess(): void {
     const { connected } = this
     if (connected?.access === undefined) return
     const { access, session } = connected
-    if (session.filters().every((filter) => access.maySubscribe(ruledFilter(filter)))) return
-    this.revoke('it may not subscribe any more to what it is subscribed to')
+    const will = session.will?.message
+    if (will !== undefined && !access.mayPublish(unqualified(will.address), will)) {
+      // The session's owner knows no rights, and only the end of the connection takes a will from it.
+      const reason = 'it may not publish its will any more'
+      this.close({ reasonCode: ReasonCode.notAuthorized, reason, publishWill: false })
+    } else if (forbiddenOf(session, access).length > 0) {
+      this.revoke('it may not subscribe any more to what it is subscribed to')
+    }
   }
 
   /** Somebody who manages the broker wants the client gone. */

@@ -2,15 +2,16 @@
 import { isUtf8 } from 'node:buffer'
 import type { AttachedSession, AttachOptions } from '../../../core/attached-session.ts'
 import { BrokerError } from '../../../core/errors.ts'
+import { plainFilter } from '../../../core/groups/shared-filter.ts'
 import type { Subscription } from '../../../core/message.ts'
 import { EXPIRES_AT_ONCE } from '../../../core/sessions/session.ts'
 import { qualified, qualifiedFilter } from '../../../core/tenants.ts'
-import type { Access } from '../../../security/access.ts'
 import { homeOf } from '../../../security/access.ts'
-import { Connected, type ConnectedOptions, expiryOf, windowOf } from '../connected.ts'
+import { SESSION_PREFIX } from '../bridge/definition.ts'
+import { Connected, type ConnectedOptions, expiryOf, forbiddenOf, windowOf } from '../connected.ts'
 import { reasonOf, refusalReason } from '../errors.ts'
 import { CLIENT_ID_BYTES_MAX, RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM } from '../limits.ts'
-import { filledIn, ruledFilter, toSubscription, toWill } from '../mapping.ts'
+import { filledIn, toSubscription, toWill } from '../mapping.ts'
 import { type ConnectPacket, NO_PROPERTIES, type Properties, ReasonCode } from '../packets.ts'
 import { isFilter } from '../rewrite.ts'
 import type { MqttSession } from '../session.ts'
@@ -88,6 +89,10 @@ function refusalOf(session: MqttSession, packet: ConnectPacket): Refused | undef
     Buffer.byteLength(clientId) > CLIENT_ID_BYTES_MAX
   ) {
     return { reasonCode: clientIdentifierNotValid, reason: 'the client identifier is too long' }
+  }
+  // A client that had the session of a bridge would keep the bridge from running, or take its messages.
+  if (clientId.startsWith(SESSION_PREFIX)) {
+    return { reasonCode: clientIdentifierNotValid, reason: 'the client identifier is for bridges' }
   }
   // [MQTT-4.12.0-1]
   const method = properties.authenticationMethod
@@ -288,7 +293,7 @@ function unaskedOf(
       { ...rule, filter: qualifiedFilter(homeOf(access), filter) },
       0,
     )
-    const may = isFilter(filter) && access?.maySubscribe(filter, rule.qos) !== false
+    const may = isFilter(filter) && access?.maySubscribe(plainFilter(filter), rule.qos) !== false
     return may ? [{ subscription, retainHandling: rule.retainHandling }] : []
   })
 }
@@ -297,14 +302,15 @@ async function subscribeUnasked(
   attached: AttachedSession,
   wanted: readonly Unasked[],
 ): Promise<typeof NOTHING> {
-  const existed = await attached.subscribe(wanted.map(({ subscription }) => subscription))
-  return wanted.map((each, index) => ({ ...each, isNew: existed[index] !== true }))
-}
-
-/** Subscriptions of an earlier connection that are not allowed any more. */
-function forbiddenOf(attached: AttachedSession, access: Access | undefined): readonly string[] {
-  if (access === undefined) return []
-  return attached.filters().filter((filter) => !access.maySubscribe(ruledFilter(filter)))
+  const had = new Map(attached.subscriptions().map((own) => [own.filter, own]))
+  const given = wanted.map((each) => {
+    const own = had.get(each.subscription.filter)
+    // A client that finds its session does not subscribe again, so it keeps the better subscription that it asked for.
+    const isBetter = own !== undefined && (own.qos > each.subscription.qos || own.identifier !== 0)
+    return isBetter ? { ...each, subscription: own.plain } : each
+  })
+  const existed = await attached.subscribe(given.map(({ subscription }) => subscription))
+  return given.map((each, index) => ({ ...each, isNew: existed[index] !== true }))
 }
 
 /** [MQTT-3.2.2-21] */
