@@ -20,7 +20,7 @@ import { MqttError } from './codec/mqtt-error.ts'
 import type { PublishView } from './codec/packet-reader.ts'
 import { delayedTopic } from './delayed.ts'
 import { OWED_BYTES_MAX, RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM } from './limits.ts'
-import { isSystem, PublishedMessage } from './mapping.ts'
+import { fitsText, isSystem, PublishedMessage } from './mapping.ts'
 import type { FlowServices, OtherSide } from './other-side.ts'
 import { PacketType, ReasonCode } from './packets.ts'
 import type { Rewriter } from './rewrite.ts'
@@ -137,7 +137,8 @@ export class Inbound implements PublishConfirm {
     const access = this.#access
     const named = this.#rewriter.topic(topic)
     const delayed = delayedTopic(named)
-    if (delayed === 'malformed') {
+    // The prefix of a bridge can make a topic longer than any subscriber could be sent.
+    if (delayed === 'malformed' || !fitsText(named)) {
       this.#deny(view, ReasonCode.topicNameInvalid)
       return
     }

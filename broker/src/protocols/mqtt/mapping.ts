@@ -12,6 +12,8 @@ import type { Properties, SubscriptionRequest, Will } from './packets.ts'
 export const PROTOCOL = 'mqtt'
 const NO_BYTES = Buffer.alloc(0)
 const TOPIC_ALIAS_PROPERTY_BYTES = 3
+const TEXT_BYTES_MAX = 65_535
+const EXPIRY_SECONDS_MAX = 0xffff_ffff
 
 /** Layouts of a PUBLISH packet: that of MQTT 5 has properties. */
 export const LAYOUT_3 = 3
@@ -138,6 +140,11 @@ export function isSystem(address: string): boolean {
   return address.charCodeAt(0) === DOLLAR && address.startsWith(SYSTEM)
 }
 
+/** Whether MQTT can write it as a topic, or as the text of a property. */
+export function fitsText(text: string): boolean {
+  return text.length * 3 <= TEXT_BYTES_MAX || Buffer.byteLength(text) <= TEXT_BYTES_MAX
+}
+
 /** Message of the server itself. */
 export function systemMessage(address: string, text: string, nowMs: number): Message {
   return {
@@ -194,7 +201,9 @@ export function outgoingProperties(
   if (message.expiresAtMs === 0) return content
   const properties = decode(content)
   const rest = Math.max(0, Math.ceil((message.expiresAtMs - nowMs) / 1000))
-  return encodeProperties({ ...properties, messageExpiryInterval: rest })
+  // Clocks of brokers differ, and a bridge carries messages of protocols that can name any time.
+  const messageExpiryInterval = Math.min(rest, EXPIRY_SECONDS_MAX)
+  return encodeProperties({ ...properties, messageExpiryInterval })
 }
 
 export function asBuffer(bytes: Uint8Array): Buffer {

@@ -15,6 +15,7 @@ import type { PacketSink, PublishView } from '../codec/packet-reader.ts'
 import type { SharedHeaders } from '../foreign-properties.ts'
 import { Inbound } from '../inbound.ts'
 import { RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM, WINDOW_3X, WINDOW_MAX } from '../limits.ts'
+import { fitsText } from '../mapping.ts'
 import type { OtherSide } from '../other-side.ts'
 import { Outbound } from '../outbound.ts'
 import {
@@ -47,7 +48,7 @@ export interface BridgeCounts {
   sent: number
   /** Came back here, or would have been sent where it had been. */
   looped: number
-  /** The other side did not take them. */
+  /** The other side did not take them, or their topics were too long with the prefix. */
   refused: number
 }
 
@@ -318,6 +319,10 @@ export class Conversation implements PacketSink {
     }
     const qos = Math.min(marked.qos, qosMax) as Message['qos']
     const address = prefixOf(this.#definition.out, message.address) + message.address
+    if (!fitsText(address)) {
+      this.#counts.refused++
+      return undefined
+    }
     return ownCopy({ ...marked, address, qos, retain: marked.retain && takesRetained })
   }
 }

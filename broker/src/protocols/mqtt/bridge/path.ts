@@ -5,7 +5,7 @@
 import type { Message } from '../../../core/message.ts'
 import { decodePublishProperties, encodeProperties } from '../codec/properties.ts'
 import { propertiesOf, type SharedHeaders } from '../foreign-properties.ts'
-import { asBuffer, PROTOCOL } from '../mapping.ts'
+import { asBuffer, fitsText, PROTOCOL } from '../mapping.ts'
 import type { Properties } from '../packets.ts'
 
 const PATH = 'bridge-path'
@@ -30,8 +30,11 @@ export function leaving(message: Message, { cluster, shared }: Leaving): Message
   const properties = decode(isOurs ? message.properties : propertiesOf(shared?.(message) ?? []))
   const path = split(properties)
   if (path.includes(cluster) || path.length >= CLUSTERS_MAX) return undefined
+  const longer = [...path, cluster].join(SEPARATOR)
+  // Any client can write the property.
+  if (!fitsText(longer)) return undefined
   const others = (properties.userProperties ?? []).filter(([name]) => name !== PATH)
-  const userProperties: [string, string][] = [...others, [PATH, [...path, cluster].join(SEPARATOR)]]
+  const userProperties: [string, string][] = [...others, [PATH, longer]]
   return {
     address: message.address,
     qos: message.qos,
