@@ -79,13 +79,18 @@ export class Cleaner {
   }
 
   add(batch: Uint8Array): void {
+    const control = (attributes(batch) & batchAttribute.control) !== 0
+    // An aborted batch goes even if it cannot be looked into: it must not outlive its marker.
+    if (!control && aborted(batch, this.#options.isAborted)) {
+      this.#merger.add(batch, [], false)
+      return
+    }
     const records = decodable(batch)
     if (records === undefined) {
       this.#merger.keep(batch)
       return
     }
-    const control = (attributes(batch) & batchAttribute.control) !== 0
-    const of = { batch, control, options: this.#options }
+    const of = { control, options: this.#options }
     const left = records.filter((record) => isKept(record, of))
     this.#tombstones ||= left.some((record) => control || isTombstone(record))
     // A marker's meaning is in its header, so it is kept as it is or not at all.
@@ -108,14 +113,11 @@ export class Cleaner {
   }
 }
 
-function isKept(
-  record: StoredRecord,
-  of: { batch: Uint8Array; control: boolean; options: CleanOptions },
-): boolean {
-  const { newest, isAborted, tombstonesBefore } = of.options
+function isKept(record: StoredRecord, of: { control: boolean; options: CleanOptions }): boolean {
+  const { newest, tombstonesBefore } = of.options
   const expired = record.offset < tombstonesBefore
   if (of.control) return !expired
-  if (aborted(of.batch, isAborted) || newest.isSuperseded(record)) return false
+  if (newest.isSuperseded(record)) return false
   return !(expired && isTombstone(record))
 }
 

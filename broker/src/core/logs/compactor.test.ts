@@ -2,6 +2,7 @@ import { decodeRecordBatch, nextOffset } from '@robust/storage-adapters'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { batchOf, gzipped, LOG, LogBench, markerOf, recordOf } from '../../testing/log-fixtures.ts'
+import { COMPACTION_KEYS_MAX } from './log-limits.ts'
 import type { LogPolicy } from './log-policy.ts'
 
 const MINUTE = 60_000
@@ -127,6 +128,40 @@ describe('compaction', () => {
     await bench.clock.advance(2 * HOUR)
     expect(await bench.contents()).toEqual(['0:a=kept', '7:b=last'])
   })
+
+  test('an aborted transaction is forgotten with its marker: readers would drop what its producer commits later', async () => {
+    const bench = new LogBench(COMPACTED)
+    await bench.own()
+    const log = await bench.log()
+    const tx = (baseSequence: number, text: string) =>
+      batchOf([text], { producerId: 1, producerEpoch: 0, baseSequence, transactional: true })
+    // It says that it is compressed, and is not.
+    const unreadable = Buffer.from(tx(1, 'b=aborted'))
+    unreadable.writeInt16BE(unreadable.readInt16BE(21) | 1, 21)
+    await bench.append(log, tx(0, 'a=aborted'), unreadable, markerOf('abort', 1))
+    await bench.clock.advance(A_WHILE)
+    expect(log.producers.abortedWithin(0, log.endOffset)).toHaveLength(1)
+    await bench.clock.advance(2 * HOUR)
+    await bench.append(log, tx(2, 'c=committed'))
+    expect(log.producers.abortedWithin(0, log.endOffset)).toEqual([])
+    await bench.own()
+    expect((await bench.log()).producers.aborted).toEqual([])
+    expect(await bench.contents()).toEqual(['3:c=committed'])
+  })
+
+  test('a tombstone deletes its value also behind more keys than one round remembers', async () => {
+    const bench = new LogBench({ ...COMPACTED, segmentBytes: 64 * 1024 * 1024 })
+    await bench.own()
+    const many = Array.from({ length: COMPACTION_KEYS_MAX / 1_000 }, (_, batch) =>
+      batchOf(Array.from({ length: 1_000 }, (_, at) => `${batch}.${at}=`)),
+    )
+    const [early, late] = [batchOf(['early=1', 'early', 'late=1']), batchOf(['late'])]
+    await bench.append(await bench.log(), early, ...many, late)
+    await bench.clock.advance(2 * HOUR)
+    const left = await bench.contents()
+    expect(left.filter((text) => /early|late/.test(text))).toEqual([])
+    expect(left).toHaveLength(COMPACTION_KEYS_MAX)
+  }, 120_000)
 
   test('a producer goes on over the compaction of its batches', async () => {
     const bench = new LogBench(COMPACTED)

@@ -52,6 +52,11 @@ export async function compact(log: PartitionLog, context: CompactionContext): Pr
   for (const group of groupsOf(wanted, segmentBytesOf(log.policy), sinceOf)) {
     if (isStopped() || !(await cleanGroup(log, { ...context, group, newest }))) return
   }
+  const part = dirty.find(({ base, end }) => base < until && until < end)
+  if (part !== undefined) {
+    const options = { ...context, group: [part], newest, isPart: true }
+    if (isStopped() || !(await cleanGroup(log, options))) return
+  }
   if (until > log.cleanedTo) {
     log.cleanedTo = until
     log.storeState()
@@ -96,25 +101,30 @@ async function collect(log: PartitionLog, options: Collect): Promise<number | un
   const isAborted = abortedIn(log)
   let until = log.cleanedTo
   for (const segment of segments) {
-    // A segment is taken in whole or not at all, and the first always: else nothing would ever move.
+    // A segment is taken in whole or not at all, but the first as far as there is room: else nothing would ever move.
     let taken = true
+    let reached = until
     const isRead = await eachSlice(log, segment, {
       ...options,
       visit: async (batches) => {
-        for (const batch of batches) taken &&= newest.add(batch, isAborted)
+        for (const batch of batches.filter((one) => nextOffset(one) > until)) {
+          taken &&= newest.add(batch, isAborted)
+          if (taken) reached = nextOffset(batch)
+        }
         return true
       },
     })
     if (!isRead) return undefined
-    if (!taken && segment !== segments[0]) break
+    if (!taken) return segment === segments[0] ? reached : until
     until = segment.end
-    if (!taken) break
   }
   return until
 }
 
 interface CleanGroup extends CompactionContext {
   readonly group: readonly Segment[]
+  /** Only some of its keys are known: its tombstones have not done their work, so their delay does not begin. */
+  readonly isPart?: boolean
   readonly newest: NewestOffsets
 }
 
@@ -127,11 +137,16 @@ async function cleanGroup(log: PartitionLog, options: CleanGroup): Promise<boole
   const nowMs = clock.wallMs()
   const { tombstoneDelayMs } = log.policy
   const due = group.filter((one) => tombstonesDue(one, tombstoneDelayMs, nowMs))
-  const waiting = group.flatMap((one) => waitingSince(one, tombstoneDelayMs, nowMs) ?? [])
+  const waiting = options.isPart
+    ? []
+    : group.flatMap((one) => waitingSince(one, tombstoneDelayMs, nowMs) ?? [])
+  const tombstonesBefore = due[due.length - 1]?.end ?? 0
+  // A reader that is told of an aborted transaction drops its producer's batches until the marker, which goes now.
+  log.forgetAborted(tombstonesBefore)
   const cleaner = new Cleaner({
     newest,
     isAborted: abortedIn(log),
-    tombstonesBefore: due[due.length - 1]?.end ?? 0,
+    tombstonesBefore,
     batchBytesMax: COMPACTED_BATCH_BYTES,
     mergesWhole: group.length > 1,
   })

@@ -230,6 +230,41 @@ describe('PartitionLog and its producers', () => {
     },
   )
 
+  test.each([3, 4])(
+    'the next owner knows what batches deleted before %i said of their producers',
+    async (before) => {
+      const bench = new LogBench()
+      await bench.own()
+      const log = await bench.log()
+      const producer = { producerId: 1, producerEpoch: 0, baseSequence: 0, transactional: true }
+      await bench.append(log, batchOf(['a=1'], producer))
+      log.closeSegment()
+      await bench.append(log, markerOf('commit', 1), from(0), batchOf(['b=1']))
+      log.deleteBefore(before)
+      await bench.append(log, batchOf(['b=2']))
+      await bench.own()
+      const next = await bench.log()
+      expect(next.stableOffset).toBe(5)
+      expect(next.appendBatch(from(0), () => undefined)).toEqual({
+        kind: 'duplicate',
+        baseOffset: 2,
+      })
+    },
+  )
+
+  test('a read that a deletion overtakes gives nothing of an aborted transaction that is forgotten', async () => {
+    const bench = new LogBench()
+    await bench.own()
+    const producer = { producerId: 1, producerEpoch: 0, baseSequence: 0, transactional: true }
+    const batches = [batchOf(['a=1'], producer), markerOf('abort', 1), batchOf(['b=1'])]
+    await bench.append(await bench.log(), ...batches)
+    await bench.own()
+    const log = await bench.log()
+    const reading = log.read(0, { bytesMax: 1_000 })
+    log.deleteBefore(2)
+    expect(await reading).toMatchObject({ records: 1, nextOffset: 3 })
+  })
+
   test('a producer that writes what happened long ago is not forgotten', async () => {
     const bench = new LogBench({ retentionMs: undefined })
     await bench.own()

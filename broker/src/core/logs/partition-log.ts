@@ -209,7 +209,7 @@ export class PartitionLog {
     this.#producersStored = producers !== undefined
     // Without a checkpoint nobody was known when the last segment was closed.
     const noteFrom = producers === undefined ? from : this.producers.restore(decodeJson(producers))
-    await this.#replay(from, Math.min(from, noteFrom))
+    await this.#replay(from, noteFrom)
     this.producers.restoreAborted(aborted)
   }
 
@@ -537,6 +537,12 @@ export class PartitionLog {
     this.#storeSegment(open)
     const keys = this.#keys?.build()
     if (keys !== undefined) writer.put(keyFilterKey(this.name, open.base), keys)
+    this.#checkpoint()
+  }
+
+  /** The next owner learns of producers and tokens from this, and from the batches behind it. */
+  #checkpoint(): void {
+    const { writer } = this.#options
     if (!this.#tokens.isEmpty) {
       writer.put(tokensKey(this.name), encodeJson(this.#tokens.checkpoint()))
     }
@@ -577,6 +583,8 @@ export class PartitionLog {
     const wanted = Math.max(1, bytesMax)
     const { tail, readAhead } = this.#options
     const found = tail.read(from, wanted) ?? (await readAhead.read(this, from, wanted))
+    // Records went meanwhile, and with them the knowledge which of them were aborted.
+    if (this.#startOffset > from) return this.read(fromOffset, { bytesMax, endOffset })
     // Storage may be ahead: what it has acknowledged to nobody yet is not shown.
     const batches = found.filter((batch) => nextOffset(batch) <= endOffset)
     const bytes = batches.reduce((sum, { byteLength }) => sum + byteLength, 0)
@@ -635,20 +643,27 @@ export class PartitionLog {
     if (before <= this.#startOffset) return
     this.#startOffset = before
     this.#generation++
+    // The next owner cannot replay what goes of the open segment: without its marker a transaction would stay open.
+    if (this.#open !== undefined && this.#open.base < before) this.#checkpoint()
     writer.trim(this.name, before)
     for (const { base } of this.segments.trim(before)) {
       writer.delete(segmentKey(this.name, base))
       writer.delete(keyFilterKey(this.name, base))
       if (this.#open?.base === base) this.#open = undefined
     }
-    for (const { lastOffset } of this.producers.trim(before)) {
-      writer.delete(abortedKey(this.name, lastOffset))
-    }
+    this.forgetAborted(before)
     const { length } = this.#epochs.starts
     this.#epochs.trim(before)
     if (this.#epochs.starts.length < length) this.#storeEpochs()
     tail.clear()
     this.storeState()
+  }
+
+  /** Forgets aborted transactions whose markers lie before the offset. Their records must be gone. */
+  forgetAborted(beforeOffset: number): void {
+    for (const { lastOffset } of this.producers.trim(beforeOffset)) {
+      this.#options.writer.delete(abortedKey(this.name, lastOffset))
+    }
   }
 
   /** Resolves when what was staged before is durable. False: the shard is lost. */
