@@ -1,11 +1,12 @@
 /**
  * Whole batches are appended, and the test looks at who else gets them, over several brokers' cores whose owners go.
  */
-import { createMemoryStorage } from '@robust/storage-adapters'
+import { createMemoryStorage, encodeRecordBatch } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { CoreCluster, messageTo, TestClient, wanting } from '../../testing/core-cluster.ts'
 import { batchOf, gzipped, LogBench, markerOf } from '../../testing/log-fixtures.ts'
 import { DEFAULT_LOG_POLICY } from '../logs/log-policy.ts'
+import { toKeyedRecord } from '../record.ts'
 import { FanOutBudget } from './fan-out-budget.ts'
 import { LogFanOut } from './log-fan-out.ts'
 import { partitionOf, type Topic } from './topic.ts'
@@ -151,6 +152,14 @@ describe('a relay', () => {
     expect(client.live).toEqual(['1', 'by address', '2'])
   })
 
+  test('tells of records that an idempotent producer has copied with their headers', async () => {
+    const { client } = await subscriber()
+    const copy = toKeyedRecord(messageTo('elsewhere', 'copied'))
+    const producer = { producerId: 1, producerEpoch: 0, baseSequence: 0 }
+    await append(encodeRecordBatch([copy], { baseOffset: 0, leaderEpoch: 0, ...producer }))
+    expect(client.live).toEqual(['copied'])
+  })
+
   /** Makes the fan-out of one log, whose messages wait to be let go. */
   async function slowRelay(relay?: () => Promise<void>) {
     const bench = new LogBench()
@@ -199,6 +208,31 @@ describe('a relay', () => {
     room.give('there', others)
     await bench.commit()
     expect(waiting).toHaveLength(1)
+    relays.stop()
+  })
+
+  test('tells of no aborted transaction that is deleted while it waits', async () => {
+    const { bench, log, relays, room, waiting } = await slowRelay()
+    const others = await room.take('there', () => 64 * 1024 * 1024)
+    await bench.append(log, inTransaction(1, 'aborted'), markerOf('abort', 1))
+    relays.appended(log, 0)
+    await bench.commit()
+    log.deleteBefore(2)
+    room.give('there', others)
+    await bench.commit()
+    expect(waiting).toHaveLength(0)
+    relays.stop()
+  })
+
+  test('tells of records that compaction has put behind one that came by its address', async () => {
+    const { bench, log, relays, waiting } = await slowRelay()
+    bench.policy = { ...bench.policy, retentionMs: undefined, compact: true, segmentMs: 1_000 }
+    log.append(toKeyedRecord(messageTo('orders', 'by address')), () => undefined)
+    await bench.append(log, batchOf(['a=1']), batchOf(['a=2']), batchOf(['b=1']))
+    await bench.clock.advance(60_000)
+    relays.appended(log, 0)
+    await bench.commit()
+    expect(waiting).toHaveLength(2)
     relays.stop()
   })
 

@@ -6,10 +6,12 @@
  */
 import {
   attributes,
+  baseOffset,
   batchAttribute,
   decodeRecordBatch,
   openRecordBatch,
   prefixEnd,
+  producerId,
   RecordBatchError,
   type StorageAdapter,
   type StoredRecord,
@@ -156,7 +158,8 @@ export class LogFanOut {
     const places = targets.placesOf(topic)
     const relayed: Promise<unknown>[] = []
     let bytes = 0
-    for (const batch of read.batches) {
+    // Asked before any wait: the log forgets an aborted transaction when its records are deleted.
+    for (const batch of read.batches.filter((one) => !log.isAborted(one))) {
       let records: readonly StoredRecord[] = []
       const opened = await room.take(places, () => {
         records = recordsToRelay(log, batch).filter(({ offset }) => offset >= relay.next)
@@ -190,12 +193,17 @@ export class LogFanOut {
   }
 }
 
-/** Nothing of markers, of what was aborted, and of what came by its address: that was told when it came. */
+/** Nothing of markers, and of what came by its address: that was told when it came. */
 function recordsToRelay(log: PartitionLog, batch: Uint8Array): readonly StoredRecord[] {
   const bits = attributes(batch)
   if (bits & batchAttribute.control) return []
-  if (log.isAborted(batch)) return []
   try {
+    // Brokers append without a producer id: these records have the brokers' headers only as copies.
+    if (producerId(batch) >= 0) return openRecordBatch(batch)
+    // Compaction merges batches, wherever their records came from.
+    if (log.policy.compact || baseOffset(batch) < log.cleanedTo) {
+      return openRecordBatch(batch).filter((record) => !cameByAddress(record))
+    }
     // Records that were published by address share their batches with no others, and are not compressed.
     const isPlain = (bits & batchAttribute.compressionMask) === 0
     const first = isPlain ? decodeRecordBatch(batch, 1)[0] : undefined
