@@ -404,6 +404,8 @@ export class SharePartitions {
     if (this.#opened.size >= PARTITIONS_MAX) await this.#forget()
     // Another member has begun to load it meanwhile. Two copies would give out the same records.
     if (this.#opened.get(key) !== before) return this.open(place, origin, beginAt)
+    // The copy of an earlier origin would overwrite the key when its locks end.
+    known?.drop()
     const opened = this.#load({ hosted, key, place }, origin, beginAt)
     this.#opened.set(key, opened)
     return opened

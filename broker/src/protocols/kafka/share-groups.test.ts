@@ -339,6 +339,21 @@ describe('operators', () => {
     expect(await startOffset()).toBeUndefined()
   })
 
+  test('set it for good, though the session of a former member goes on', async () => {
+    await produce(['a=1'], ['a=2'], ['a=3'])
+    await beat('a', 0)
+    await fetch('a', 0, { maxRecords: 1 })
+    await beat('a', -1)
+    await client.ask(ALTER_SHARE_GROUP_OFFSETS, 0, alter(1))
+    await beat('b', 0)
+    await fetch('b', 0)
+    expect(await acknowledge('b', 1, acks(1, 2, 1))).toBe(0)
+    await bench.logs.clock.advance(bench.deliveryLimits.lockMs)
+    expect(await startOffset()).toBe(3)
+    expect((await fetch('a', 1)).acquired).toEqual([])
+    expect((await fetch('b', 2)).acquired).toEqual([])
+  })
+
   test('see and set it from the command line', async () => {
     await produce(['a=1'], ['a=2'], ['a=3'])
     await beat('a', 0)

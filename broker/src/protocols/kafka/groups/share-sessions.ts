@@ -15,7 +15,8 @@ export interface SharedPlace {
 export class ShareSession {
   readonly group: string
   readonly member: string
-  readonly record: StoredShareGroup
+  /** The group as it was read last. */
+  record: StoredShareGroup
   /** By topic and partition, in the order in which they are read next. */
   readonly places = new Map<string, SharedPlace>()
   readonly opened = new Map<string, SharePartition>()

@@ -205,6 +205,7 @@ async function fetchWithin(call: Call, fetching: Fetching): Promise<FetchedByKey
   const { clock, groupConfigs } = call.services
   const waitMs = Math.min(Math.max(0, request.maxWaitMs), FETCH_WAIT_MS_MAX)
   const untilMs = clock.nowMs() + waitMs
+  if (request.shareSessionEpoch !== BEGINS) await refresh(call, session)
   const found = new Map<string, Found>()
   for (const [key, place] of session.places) found.set(key, await find(call, session, place))
   for (;;) {
@@ -220,6 +221,17 @@ async function fetchWithin(call: Call, fetching: Fetching): Promise<FetchedByKey
     }
     await waiting.within(leftMs)
   }
+}
+
+/**
+ * A session may outlive its member, and the group may be set anew meanwhile: a partition that is opened by the old
+ * record would lose what the group has done since.
+ */
+async function refresh({ services }: Call, session: ShareSession): Promise<void> {
+  const isOpen = (key: string): boolean => session.opened.get(key)?.isLost === false
+  if ([...session.places.keys()].every(isOpen)) return
+  const record = await unlessDown(services.shares.recordOf(session.group))
+  if (typeof record === 'object') session.record = record
 }
 
 async function find(call: Call, session: ShareSession, place: SharedPlace): Promise<Found> {
@@ -273,7 +285,7 @@ async function take(
       fetched.set(key, { ...place, fetched: { errorCode } })
       continue
     }
-    if (!served.isServed) {
+    if (!served.isServed || share.isLost) {
       fetched.set(key, { ...place, fetched: { errorCode: ERROR.NOT_LEADER_OR_FOLLOWER } })
       continue
     }
