@@ -6,14 +6,26 @@ import { beforeEach, describe, expect, test } from 'vitest'
 import { Access } from '../../security/access.ts'
 import type { Permission } from '../../security/permissions.ts'
 import { KafkaBench, type KafkaClient } from '../../testing/kafka-fixtures.ts'
+import { invent } from '../../testing/kafka-inventor.ts'
 import { batchOf } from '../../testing/log-fixtures.ts'
 import { type Binding, type BindingFilter, bindingOf } from './acls.ts'
 import { CREATE_ACLS, DELETE_ACLS, DESCRIBE_ACLS } from './codec/acl-apis.ts'
+import { isFlexible } from './codec/api.ts'
 import { CONSUMER_GROUP_DESCRIBE, CONSUMER_GROUP_HEARTBEAT } from './codec/consumer-group-apis.ts'
 import { DESCRIBE_GROUPS, FIND_COORDINATOR, HEARTBEAT, OFFSET_COMMIT } from './codec/group-apis.ts'
 import { CREATE_TOPICS, DELETE_TOPICS, METADATA, PRODUCE } from './codec/log-apis.ts'
-import { SHARE_GROUP_DESCRIBE, SHARE_GROUP_HEARTBEAT } from './codec/share-apis.ts'
-import { INIT_PRODUCER_ID } from './codec/transaction-apis.ts'
+import {
+  ALTER_SHARE_GROUP_OFFSETS,
+  DELETE_SHARE_GROUP_OFFSETS,
+  DESCRIBE_SHARE_GROUP_OFFSETS,
+  SHARE_GROUP_DESCRIBE,
+  SHARE_GROUP_HEARTBEAT,
+} from './codec/share-apis.ts'
+import {
+  ADD_PARTITIONS_TO_TXN,
+  DESCRIBE_TRANSACTIONS,
+  INIT_PRODUCER_ID,
+} from './codec/transaction-apis.ts'
 import { ERROR } from './errors.ts'
 import { APIS } from './packets.ts'
 import { RIGHTS } from './rights.ts'
@@ -50,6 +62,23 @@ test('each API has a right, and docs/kafka.md says which', () => {
   const rows = APIS.map(({ key, name }) => `| \`${name}\` | ${RIGHTS.get(key)?.says} |`)
   expect(rows.filter((row) => !docs.includes(row))).toEqual([])
 })
+
+test('each API answers whoever may do nothing, in each version', async () => {
+  await as()
+  const unanswered = new Set<string>()
+  for (const api of APIS.filter(({ key }) => RIGHTS.get(key)?.says !== 'anybody')) {
+    for (let version = api.versions[0]; version <= api.versions[1]; version++) {
+      for (let seed = 1; seed <= 5; seed++) {
+        const request = invent(api.request, seed, { version, flexible: isFlexible(api, version) })
+        // A refused producer that wants no answer is disconnected.
+        const asked = { ...(request as object), acks: -1, maxWaitMs: 0 }
+        client = await bench.connectAgain()
+        await client.ask(api, version, asked).catch(() => unanswered.add(`${api.name} ${version}`))
+      }
+    }
+  }
+  expect([...unanswered]).toEqual([])
+}, 60_000)
 
 const creating = (name: string) => ({
   timeoutMs: 1_000,
@@ -148,6 +177,33 @@ describe('groups', () => {
     expect(coordinators).toMatchObject([{ key: 'g', errorCode: denied }])
   })
 
+  test('that share are found by their whole name, colons included', async () => {
+    await as(allow('describe', 'app:jobs', GROUP), allow('describe', 'other', GROUP))
+    const keys = ['app:jobs', 'other:jobs'].map((group) => `${group}:${'A'.repeat(22)}:0`)
+    const { coordinators } = await client.ask(FIND_COORDINATOR, 6, { key: '', keyType: 2, keys })
+    expect(coordinators.map(({ errorCode }) => errorCode)).toEqual([
+      // There is no such topic.
+      ERROR.COORDINATOR_NOT_AVAILABLE,
+      ERROR.GROUP_AUTHORIZATION_FAILED,
+    ])
+  })
+
+  test('that share tell no id of a topic that may not be seen', async () => {
+    await as(allow('all', 's', GROUP), allow('all', 'mine'))
+    bench.topic('mine')
+    const partitions = [{ index: 0, startOffset: 0 }]
+    const topics = ['orders', 'mine'].map((topicName) => ({ topicName, partitions }))
+    const altered = await client.ask(ALTER_SHARE_GROUP_OFFSETS, 0, { groupId: 's', topics })
+    const deleted = await client.ask(DELETE_SHARE_GROUP_OFFSETS, 0, { groupId: 's', topics })
+    const { groups } = await client.ask(DESCRIBE_SHARE_GROUP_OFFSETS, 0, {
+      groups: [{ groupId: 's', topics: topics.map((one) => ({ ...one, partitions: [0] })) }],
+    })
+    for (const told of [altered, deleted, groups[0]]) {
+      const ids = told?.topics.map(({ topicId }) => topicId)
+      expect(ids).toEqual(['0'.repeat(32), bench.topicId('mine')])
+    }
+  })
+
   test('are worked with by who may', async () => {
     await as(allow('subscribe', 'orders'), allow('subscribe', 'g', GROUP))
     const answer = await client.ask(OFFSET_COMMIT, 6, commit)
@@ -229,6 +285,21 @@ test('producers without repeats may write somewhere', async () => {
   )
   await as(allow('publish', 'x'))
   expect((await client.ask(INIT_PRODUCER_ID, 3, request)).errorCode).toBe(0)
+})
+
+test('a transaction is described with the topics that may be described', async () => {
+  await as(allow('publish', 'orders'), allow('publish', 't', { on: 'transactional-id' }))
+  const { producerId, producerEpoch } = await client.ask(INIT_PRODUCER_ID, 3, {
+    transactionalId: 't',
+    transactionTimeoutMs: 10_000,
+    producerId: -1,
+    producerEpoch: -1,
+  })
+  const topics = [{ name: 'orders', partitions: [0] }]
+  const adding = { transactionalId: 't', producerId, producerEpoch, topics }
+  await client.ask(ADD_PARTITIONS_TO_TXN, 3, adding)
+  const described = await client.ask(DESCRIBE_TRANSACTIONS, 0, { transactionalIds: ['t'] })
+  expect(described.transactionStates).toMatchObject([{ topics }])
 })
 
 const ANYTHING: BindingFilter = {

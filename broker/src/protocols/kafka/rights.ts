@@ -74,6 +74,16 @@ function eachGroup(
   }
 }
 
+/** Before version 7 the name of the protocol cannot be null. */
+const joinGroup: Right = {
+  says: 'subscribe on the group',
+  guard: (call, api, answer) => (request) => {
+    if (may(call, 'subscribe', ['group', groupOf(request)])) return answer(request)
+    const nothing = { ...(api.response.absent as Body), generationId: -1, protocolName: '' }
+    return { ...nothing, errorCode: CODES.group }
+  },
+}
+
 /** A pattern matches only topics that the client may see: the group leaves the others out. */
 const inNewGroup: Right = {
   says: 'subscribe on the group, describe on each topic that is named',
@@ -178,7 +188,7 @@ const listGroups: Right = {
 }
 
 const COORDINATED: readonly Subject[] = ['group', 'transactional-id']
-/** Keys of share groups name their group first. */
+/** Keys of share groups name their group first, which may have colons of its own. */
 const OF_SHARE_GROUP = 2
 
 const findCoordinator: Right = {
@@ -189,7 +199,8 @@ const findCoordinator: Right = {
     if (on === undefined) return answer(request)
     const isBatch = call.header.version >= 4
     const keys = isBatch ? (request['keys'] as readonly string[]) : [String(request['key'])]
-    const nameOf = (key: string) => (keyType === OF_SHARE_GROUP ? (key.split(':')[0] ?? '') : key)
+    const nameOf = (key: string) =>
+      keyType === OF_SHARE_GROUP ? key.split(':').slice(0, -2).join(':') : key
     const isAllowed = keys.map((key) => may(call, 'describe', [on, nameOf(key)]))
     const denied = { nodeId: -1, host: '', port: -1, errorCode: CODES[on], errorMessage: null }
     if (!isBatch) return isAllowed[0] ? answer(request) : { ...NO_TIME, ...denied }
@@ -237,6 +248,8 @@ const alterScram: Right = {
 /** Before version 3 there is no place for an error: it tells of nothing then, as Kafka does. */
 const logDirs: Right = onCluster('describe')
 
+const NO_MESSAGE = { errorMessage: null }
+
 const NO_GROUP = {
   state: '',
   groupState: '',
@@ -274,8 +287,9 @@ function inTransaction({ group = false, perPartition = false } = {}): Right {
       const errorCode = CODES[mayWrite ? 'group' : 'transactional-id']
       if (!perPartition) return { ...(api.response.absent as Body), errorCode }
       const asked = request['topics'] as readonly (Body & { partitions: readonly unknown[] })[]
-      const topics = asked.map(({ name, partitions }) => ({
+      const topics = asked.map(({ name, topicId, partitions }) => ({
         name,
+        topicId,
         partitions: partitions.map((one) => ({
           index: typeof one === 'number' ? one : (one as Body)['index'],
           errorCode,
@@ -353,7 +367,7 @@ export const RIGHTS: ReadonlyMap<number, Right> = new Map<number, Right>([
   [8, commitOffsets],
   [9, fetchOffsets],
   [10, findCoordinator],
-  [11, onGroup('subscribe')],
+  [11, joinGroup],
   [12, onGroup('subscribe')],
   [13, onGroup('subscribe')],
   [14, onGroup('subscribe')],
@@ -379,7 +393,7 @@ export const RIGHTS: ReadonlyMap<number, Right> = new Map<number, Right>([
   [35, logDirs],
   [36, anybody],
   [37, within('alter on each topic')],
-  [42, eachGroup('delete', { asked: 'groups', answered: 'results' })],
+  [42, eachGroup('delete', { asked: 'groups', answered: 'results', denied: NO_MESSAGE })],
   [43, onCluster('alter')],
   [44, within('alter-configs on each topic or group, or on the cluster')],
   [45, onCluster('alter')],

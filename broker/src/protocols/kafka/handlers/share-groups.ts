@@ -176,7 +176,7 @@ async function offsetsOf(
     const lag = Math.max(0, (await shared.endOf(topic, index)) - startOffset - done)
     return of(index, { startOffset, leaderEpoch, lag })
   })
-  const topicId = topic === undefined ? NO_ID : uuidOf(topic)
+  const topicId = shownId(call, topic)
   return { topicName, topicId, partitions: await Promise.all(found) }
 }
 
@@ -195,7 +195,7 @@ export async function alterShareOffsets(
     const topic = call.services.topics.get(topicName)
     return {
       topicName,
-      topicId: topic === undefined ? NO_ID : uuidOf(topic),
+      topicId: shownId(call, topic),
       partitions: partitions.map(({ index, startOffset }) => {
         const errorCode = alterError(call, { topicName, topic, index })
         if (errorCode === ERROR.NONE && topic !== undefined) {
@@ -209,6 +209,11 @@ export async function alterShareOffsets(
   const errorCode = (await group?.reset(offsets)) ?? ERROR.NONE
   if (errorCode !== ERROR.NONE) return refused(errorCode)
   return { throttleTimeMs: 0, errorCode: ERROR.NONE, errorMessage: null, topics: answered }
+}
+
+/** An id would tell that the topic is there. */
+function shownId(call: Call, topic: Topic | undefined): string {
+  return topic !== undefined && maySee(call, topic.name) ? uuidOf(topic) : NO_ID
 }
 
 function refused(errorCode: number, errorMessage: string | null = null) {
@@ -241,7 +246,7 @@ export async function deleteShareOffsets(
     const topic = call.services.topics.get(topicName)
     const errorCode = alterError(call, { topicName, topic, index: 0 })
     if (errorCode === ERROR.NONE && topic !== undefined) gone.push(topic)
-    const topicId = topic === undefined ? NO_ID : uuidOf(topic)
+    const topicId = shownId(call, topic)
     return { topicName, topicId, errorCode, errorMessage: WORDS[errorCode] ?? null }
   })
   const errorCode = await group.forget(gone)

@@ -6,7 +6,7 @@
 import { tenantOfName, unqualified } from '../../../core/tenants.ts'
 import type { Transaction, TransactionState } from '../../../core/transactions/transactions.ts'
 import { namePattern } from '../../../security/name-pattern.ts'
-import { type Call, inTenant, mayRead } from '../call.ts'
+import { type Call, inTenant, mayRead, maySee } from '../call.ts'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import type {
   DESCRIBE_PRODUCERS,
@@ -88,7 +88,7 @@ function describe(call: Call, id: string): DescribedTransaction {
   const transaction = coordinator.get(inTenant(call, id))
   if (transaction === undefined) return unknown(id, ERROR.TRANSACTIONAL_ID_NOT_FOUND)
   const { partitions, startedAtMs, producerId, epoch, timeoutMs, state } = transaction
-  const seen = partitions.filter(({ topic }) => mayRead(call, topic))
+  const seen = partitions.filter(({ topic }) => maySee(call, topic))
   const names = [...new Set(seen.map(({ topic }) => topic))]
   return {
     errorCode: ERROR.NONE,
