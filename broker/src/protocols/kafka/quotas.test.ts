@@ -1,6 +1,7 @@
 // Quotas: which of several holds, what a client is told, how long it is not read; and SCRAM credentials.
 
 import { beforeEach, describe, expect, test } from 'vitest'
+import { BrokerError } from '../../core/errors.ts'
 import { Access } from '../../security/access.ts'
 import { KafkaBench, type KafkaClient } from '../../testing/kafka-fixtures.ts'
 import { batchOf } from '../../testing/log-fixtures.ts'
@@ -317,6 +318,12 @@ describe('SCRAM credentials', () => {
     ])
     expect(client.isClosed).toBe(true)
     expect([...bench.credentials.keys()]).toEqual(['ann'])
+  })
+
+  test('of a name that the tenant may not have are refused for good', async () => {
+    const set = () => Promise.reject(new BrokerError('REFUSED', 'the user name ann is taken'))
+    Object.assign(bench.scramUsers, { set })
+    expect(await alter([upsert()])).toEqual([['ann', ERROR.UNACCEPTABLE_CREDENTIAL]])
   })
 
   test('are changed once in a request', async () => {

@@ -101,7 +101,8 @@ async function alter(
     return FINE
   } catch (error) {
     if (!(error instanceof BrokerError)) throw error
-    return failed(ERROR.REQUEST_TIMED_OUT, error.message)
+    const code = error.code === 'REFUSED' ? ERROR.UNACCEPTABLE_CREDENTIAL : ERROR.REQUEST_TIMED_OUT
+    return failed(code, error.message)
   }
 }
 
