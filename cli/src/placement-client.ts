@@ -86,13 +86,11 @@ export function takeSnapshot(address: string): Promise<Answer<placement.TakeSnap
   )
 }
 
-/** Ends with the part that has the checksum; a stream that breaks throws. */
-export async function* readBackup(address: string): AsyncGenerator<placement.BackupPart> {
+const CONNECT_MS = 2_000
+
+/** Resolves when it is connected, or has tried for a while: its first call then says why it is not. */
+export function connectedTo(address: string): Promise<placement.PlacementClient> {
   const { credentials } = towards('placement')
   const client = new placement.PlacementClient(address, credentials, channelOptions)
-  try {
-    yield* client.backup({}) as AsyncIterable<placement.BackupPart>
-  } finally {
-    client.close()
-  }
+  return new Promise((done) => client.waitForReady(Date.now() + CONNECT_MS, () => done(client)))
 }

@@ -11,7 +11,7 @@ export async function whyNotReplaced(path: string): Promise<Error | undefined> {
 }
 
 /** One large sync at the end would stall a storage node that shares the disk. */
-const UNSYNCED_BYTES_MAX = 4 * 1024 * 1024
+const UNSYNCED_BYTES_MAX = 1024 * 1024
 
 /** Afterwards the file is there, whole and synced, or as it was before. Throws CANNOT_WRITE, and what `fill` throws. */
 export async function writeWhole<T>(

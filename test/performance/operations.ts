@@ -1,7 +1,7 @@
 // `npm run bench -- operations`: a backup and a restore of 1 GB beside a publisher; the console and the command line on a
 // cluster with 10,000 clients and up to 100,000 topics.
 import { execFile, execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -16,6 +16,7 @@ import { asOperator } from '../support/operator.ts'
 import { cpuUsIn } from './server-processes.ts'
 
 const ROUNDS = 7
+const BACKUPS = 5
 
 const say = (line: string): boolean => process.stdout.write(`${line}\n`)
 const quantile = (all: readonly number[], share: number): number =>
@@ -90,12 +91,16 @@ async function backups(cluster: TestCluster): Promise<void> {
   const quiet = await cpuMeter(cluster)
   await robust(cluster, 'backup', 'create', file)
   say(`CPU ms of a backup without a load: ${quiet()}`)
-  for (const rate of ['60', '15']) {
+  const rate = '55'
+  for (let round = 0; round < BACKUPS; round++) {
+    // Deleting a gigabyte stalls the disk, and is no part of a backup.
+    rmSync(file)
+    execFileSync('sync')
     const calm = await p99During(sleep(10_000))
     const made = robust(cluster, 'backup', 'create', file, '--rate', rate, '-o', 'json')
     const beside = await p99During(made)
     const { bytes, seconds } = JSON.parse(await made)
-    const p99 = `p99 ${beside.toFixed(1)} ms, before ${calm.toFixed(1)} ms`
+    const p99 = `p99 ${beside.toFixed(1)} ms, before ${calm.toFixed(1)} ms: ${(beside / calm).toFixed(2)}×`
     say(`backup --rate ${rate}: ${(bytes / 1e6 / seconds).toFixed(0)} MB/s, ${p99}`)
   }
   const to = ['--storage', `leveldb:${file}.storage`, '--metadata', `${file}.metadata`]

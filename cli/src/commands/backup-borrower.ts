@@ -11,7 +11,7 @@ import {
 import { towards } from '../clients.ts'
 
 /** Commits wait at the storage node while it sends a page. */
-const PAGE_BYTES = 128 * 1024
+const PAGE_BYTES = 256 * 1024
 /** Brokers keep what is committed meanwhile, until they are asked again. */
 const LOAN_MS = 100
 const CONNECT_MS = 1_000

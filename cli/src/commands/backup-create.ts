@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Metadata, type ServiceError, status } from '@grpc/grpc-js'
-import { control } from '@robust/proto'
+import { control, type placement } from '@robust/proto'
 import {
   BACKUP_HEAD,
   type BackupContents,
@@ -20,6 +20,7 @@ import { type Context, throwIfInterrupted } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { megabytes } from '../output.ts'
+import { connectedTo } from '../placement-client.ts'
 import { writeWhole } from '../replaced-file.ts'
 import { Borrower, Pace } from './backup-borrower.ts'
 import { fetchMetadata } from './placement-snapshot.ts'
@@ -150,6 +151,12 @@ class BackupRun {
 
   /** Undefined: a shard has moved or a broker has not stood still, so this was not one moment. */
   async #freeze(): Promise<BackupContents | undefined> {
+    // Writes wait during the hold, so the handshake comes before it.
+    const leader = await connectedTo(this.#leader)
+    return this.#hold(leader).finally(() => leader.close())
+  }
+
+  async #hold(leader: placement.PlacementClient): Promise<BackupContents | undefined> {
     const rest = await this.#askAll(HOLD)
     const time = new Date().toISOString()
     let released: Promise<control.BackupReply[]> | undefined
@@ -158,7 +165,7 @@ class BackupRun {
       return released
     }
     const onFrozen = () => void release().catch(() => undefined)
-    const metadata = await fetchMetadata(this.#leader, onFrozen).catch(() => undefined)
+    const metadata = await fetchMetadata(leader, onFrozen).catch(() => undefined)
     const held = await release()
     await this.#keep(rest)
     await this.#look()

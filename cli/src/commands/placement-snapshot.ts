@@ -1,11 +1,13 @@
 /** `robust placement snapshot`: each node's log made shorter now, or all metadata in a file elsewhere. */
+
 import { backupHead, backupTail, parseBackup } from '@robust/placement'
+import type { placement } from '@robust/proto'
 import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { table } from '../output.ts'
-import { lookAtCenter, readBackup, takeSnapshot } from '../placement-client.ts'
+import { connectedTo, lookAtCenter, takeSnapshot } from '../placement-client.ts'
 import { cannotWrite, whyNotReplaced, writeWhole } from '../replaced-file.ts'
 import { silent } from './placement.ts'
 
@@ -33,7 +35,8 @@ export async function placementSnapshot(
     throw new CliError('NO_LEADER', { message, exit: exitCodes.tryAgain })
   }
   const made = await writeWhole(out, async (append) => {
-    const { index, nodeId, content } = await fetchMetadata(leader.leaderAddress)
+    const client = await connectedTo(leader.leaderAddress)
+    const { index, nodeId, content } = await fetchMetadata(client).finally(() => client.close())
     await append(content)
     return { index, nodeId, bytes: content.byteLength }
   })
@@ -78,14 +81,14 @@ interface MetadataBackup {
   readonly content: Buffer
 }
 
-/** Asks the leader at `address`. `onFrozen` runs as soon as later changes can no longer get in. Throws REFUSED. */
+/** Asks the leader, whose client this is. `onFrozen` runs as soon as later changes can no longer get in. Throws REFUSED. */
 export async function fetchMetadata(
-  address: string,
+  client: placement.PlacementClient,
   onFrozen?: () => void,
 ): Promise<MetadataBackup> {
   const parts: Uint8Array[] = []
   try {
-    for await (const { kind } of readBackup(address)) {
+    for await (const { kind } of client.backup({}) as AsyncIterable<placement.BackupPart>) {
       if (kind?.$case === 'header') {
         onFrozen?.()
         parts.push(backupHead(kind.value))
