@@ -194,6 +194,8 @@ class Merger {
     target.next = nextOffset(batch)
     target.epoch = Math.max(target.epoch, leaderEpoch(batch))
     target.newest = Math.max(target.newest, maxTimestamp(batch))
+    // Some producers leave the time out of the header.
+    for (const { timestamp } of records) target.newest = Math.max(target.newest, timestamp)
     target.bytes += bytes
     target.records.push(...records)
   }

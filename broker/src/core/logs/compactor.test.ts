@@ -292,6 +292,21 @@ describe('retention', () => {
     expect(await bench.contents()).toEqual(['2:c=3'])
   })
 
+  test.each([false, true])(
+    'by time keeps records without a time from when they came (another owner: %s)',
+    async (isMoved) => {
+      const bench = new LogBench({ retentionMs: HOUR })
+      await bench.clock.advance(2 * HOUR)
+      await bench.own()
+      await bench.append(await bench.log(), batchOf(['a=1'], { timestamp: -1 }))
+      if (isMoved) await bench.own()
+      await bench.clock.advance(HOUR / 2)
+      expect(await bench.contents()).toEqual(['0:a=1'])
+      await bench.clock.advance(HOUR)
+      expect(await bench.contents()).toEqual([])
+    },
+  )
+
   test('a log whose name has no policy is left alone', async () => {
     const bench = new LogBench({ retentionMs: 1 })
     await bench.own()

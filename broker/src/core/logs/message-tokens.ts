@@ -10,6 +10,8 @@ import { cameByAddress, fromRecord } from '../record.ts'
 export class MessageTokens {
   /** The oldest first. */
   readonly #tokens = new Set<string>()
+  /** So many of the newest have records that are not staged yet. */
+  #pending = 0
 
   get isEmpty(): boolean {
     return this.#tokens.size === 0
@@ -28,6 +30,17 @@ export class MessageTokens {
     }
   }
 
+  /** The token is new, and its record waits for the end of the turn. */
+  notePending(token: string): void {
+    this.note(token)
+    this.#pending++
+  }
+
+  /** The records of all tokens are staged. */
+  staged(): void {
+    this.#pending = 0
+  }
+
   /** Batches of producers have no tokens, and are not opened. */
   noteBatch(batch: Uint8Array): void {
     if (attributes(batch) & (batchAttribute.compressionMask | batchAttribute.control)) return
@@ -39,8 +52,9 @@ export class MessageTokens {
     }
   }
 
+  /** A token that is stored ahead of its record would make the next owner drop the repetition of a lost message. */
   checkpoint(): readonly string[] {
-    return [...this.#tokens]
+    return [...this.#tokens].slice(0, Math.max(0, this.#tokens.size - this.#pending))
   }
 
   restore(tokens: readonly string[]): void {

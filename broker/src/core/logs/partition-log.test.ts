@@ -6,6 +6,37 @@ import { newestRecord, offsetForTime } from './time-lookup.ts'
 const HOUR = 3_600_000
 
 describe('PartitionLog', () => {
+  test('records are found by their times though the header of their batch tells none', async () => {
+    const bench = new LogBench()
+    await bench.own()
+    const log = await bench.log()
+    const timestamp = bench.clock.wallMs()
+    const batch = Buffer.from(batchOf(['b=2'], { timestamp }))
+    batch.writeBigInt64BE(-1n, 35)
+    batch.writeUInt32BE(crc32c(batch, 0, { from: 21 }), 17)
+    await bench.append(log, batchOf(['a=1'], { timestamp: timestamp - 1 }), batch)
+    expect(await log.offsetForTime(timestamp)).toEqual({ offset: 1, timestamp })
+    expect(await log.newest()).toEqual({ offset: 1, timestamp })
+  })
+
+  test('a token is not stored ahead of its record', async () => {
+    const bench = new LogBench()
+    await bench.own()
+    const log = await bench.log()
+    await bench.append(log, batchOf(['a=1']), batchOf(['b=2']))
+    // The commit is due before the record is staged, and is the owner's last.
+    log.storeState()
+    bench.writer.onCommit(() => bench.writer.abandon())
+    log.append(recordOf('c=3'), () => undefined, 'token')
+    log.deleteBefore(1)
+    await bench.commit()
+    await bench.own()
+    const next = await bench.log()
+    next.append(recordOf('c=3'), () => undefined, 'token')
+    await bench.commit()
+    expect(await bench.contents()).toEqual(['1:b=2', '2:c=3'])
+  })
+
   test('append of records of one turn shares a batch; whole batches keep their place among them', async () => {
     const bench = new LogBench()
     await bench.own()

@@ -228,7 +228,7 @@ export class PartitionLog {
         this.#epochs.note(leaderEpoch(batch), baseOffset(batch))
         if (baseOffset(batch) < from) continue
         this.#open ??= this.segments.begin(baseOffset(batch), maxTimestamp(batch))
-        this.segments.grow(batch)
+        this.segments.grow(batch, nowMs)
         this.#tokens.noteBatch(batch)
       }
       if (batches.length === 0 || next >= endOffset) return
@@ -426,7 +426,7 @@ export class PartitionLog {
       this.#options.writer.onCommit(done)
       return -1
     }
-    if (token !== '') this.#tokens.note(token)
+    if (token !== '') this.#tokens.notePending(token)
     if (this.#pending.length === 0) this.#options.clock.defer(() => this.#flushPending())
     this.#pending.push(record)
     this.#pendingDone.push(done)
@@ -473,6 +473,7 @@ export class PartitionLog {
     const batch = encodeRecordBatch(records, { baseOffset: 0, leaderEpoch: 0 })
     this.#appendTime(batch)
     this.#stage(batch, done, records)
+    this.#tokens.staged()
   }
 
   /** The batch gets the time of now, ms, where the log wants it so; undefined: it keeps its own. */
@@ -495,8 +496,9 @@ export class PartitionLog {
     else for (const record of records) this.#keys?.add(record)
     const base = writer.appendBatch(this.name, batch)
     if (this.#epochs.note(leaderEpoch(batch), base)) this.#storeEpochs()
-    this.segments.grow(batch)
-    const aborted = this.producers.note(batch, this.#options.clock.wallMs())
+    const nowMs = this.#options.clock.wallMs()
+    this.segments.grow(batch, nowMs)
+    const aborted = this.producers.note(batch, nowMs)
     if (aborted !== undefined) {
       writer.put(abortedKey(this.name, aborted.lastOffset), encodeJson(aborted))
     }

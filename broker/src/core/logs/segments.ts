@@ -54,13 +54,14 @@ export class Segments {
     return segment
   }
 
-  /** The batch is the newest of the last segment. */
-  grow(batch: Uint8Array): void {
+  /** The batch is the newest of the last segment. One that tells no time counts from now, or retention would take it at once. */
+  grow(batch: Uint8Array, nowMs: number): void {
     const { last } = this
     if (last === undefined) return
     last.end = nextOffset(batch)
     last.bytes += batch.length
-    last.maxTimestamp = Math.max(last.maxTimestamp, maxTimestamp(batch))
+    const told = maxTimestamp(batch)
+    last.maxTimestamp = Math.max(last.maxTimestamp, told < 0 ? nowMs : told)
   }
 
   /** Forgets what lies before the offset; a segment that holds it stays whole. Returns what is gone. */

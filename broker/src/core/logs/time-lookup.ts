@@ -36,7 +36,7 @@ export async function offsetForTime(
   const segment = log.segments.atTime(timestamp)
   if (segment === undefined) return undefined
   for await (const batch of batchesOf(log, segment.base, log.endOffset)) {
-    if (maxTimestamp(batch) < timestamp) continue
+    if (isBefore(batch, timestamp)) continue
     const found = firstAtTime(batch, timestamp, log.startOffset)
     if (found !== undefined) return found
     // Its producer has promised one. A client may have written many such batches.
@@ -56,7 +56,7 @@ export async function newestRecord(log: SearchedLog): Promise<TimedOffset | unde
     for await (const batch of batchesOf(log, base, Math.min(end, log.endOffset))) {
       // Compaction may have removed the record that was the newest.
       const least = newest === undefined ? Number.NEGATIVE_INFINITY : newest.timestamp + 1
-      if (maxTimestamp(batch) < least) continue
+      if (isBefore(batch, least)) continue
       for (const record of recordsOf(batch)) {
         if (record.offset < log.startOffset) continue
         if (newest === undefined || record.timestamp > newest.timestamp) newest = record
@@ -65,6 +65,12 @@ export async function newestRecord(log: SearchedLog): Promise<TimedOffset | unde
     }
   }
   return newest && { offset: newest.offset, timestamp: newest.timestamp }
+}
+
+/** Some producers leave the time out of the header: then only the records can tell. */
+function isBefore(batch: Uint8Array, timestamp: number): boolean {
+  const told = maxTimestamp(batch)
+  return told >= 0 && told < timestamp
 }
 
 async function* batchesOf(log: SearchedLog, from: number, to: number): AsyncGenerator<Uint8Array> {
