@@ -50,6 +50,14 @@ test('Backups let writes go on when the command dies during the hold, and forget
   expect((await ask('COPY')).shards[0]?.copy).not.toBe(first?.copy)
 })
 
+test('Backups keep a copy for a command that only releases now and then', async () => {
+  const { clock, ask, first } = await copiedShard()
+  await clock.advance(20_000)
+  await ask('RELEASE')
+  await clock.advance(20_000)
+  expect((await ask('COPY')).shards[0]?.copy).toBe(first?.copy)
+})
+
 test('Backups give up a copy that is not fetched, rather than fill the memory', async () => {
   const { ask, write } = await copiedShard()
   for (let count = 0; count < 13; count++) await write('large', 8 * 1024 * 1024)

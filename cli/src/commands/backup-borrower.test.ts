@@ -1,12 +1,28 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { control } from '@robust/proto'
 import { createMemoryStorage, encodeRecordBatch, openStorage } from '@robust/storage-adapters'
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { Borrower, Pace } from './backup-borrower.ts'
 
 vi.mock('@robust/storage-adapters', async (original) => ({
   ...(await original<object>()),
   openStorage: vi.fn(),
 }))
+
+vi.mock('node:timers/promises', () => ({ setTimeout: vi.fn() }))
+
+test('Pace breaks the wait for a large batch every second, and keeps the rate', async () => {
+  let nowMs = 0
+  const now = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
+  onTestFinished(() => now.mockRestore())
+  vi.mocked(sleep).mockImplementation(async (ms = 0) => {
+    nowMs += ms
+  })
+  const meanwhile = vi.fn(async () => undefined)
+  await new Pace(1, meanwhile).spent(32_000_000)
+  expect(nowMs).toBe(32_000)
+  expect(meanwhile).toHaveBeenCalledTimes(32)
+})
 
 test.each([
   { storage: 'of the cluster', isOurs: true, reached: 1 },
@@ -20,7 +36,7 @@ test.each([
   await storage.commit({ shard: 0, epoch: 1, commitNumber: 1, operations })
   vi.mocked(openStorage).mockResolvedValue(storage)
   const append = vi.fn(async () => undefined)
-  const borrower = new Borrower(append, new Pace(100))
+  const borrower = new Borrower(append, new Pace(100, async () => undefined))
   const incarnation = isOurs ? opened.incarnation : 'other'
   const loan = control.LentLog.fromPartial({ log: 'a', toOffset: 1, incarnation })
   expect(await borrower.copy(loan)).toBe(reached)

@@ -17,20 +17,33 @@ const LOAN_MS = 100
 const CONNECT_MS = 1_000
 /** A stall is made up for by so much at most, or a burst would follow it. */
 const CATCH_UP_MS = 100
+/** One large batch at a low rate takes longer than brokers wait for a silent command. */
+const MEANWHILE_MS = 1_000
 
 export class Pace {
   readonly #bytesPerMs: number
+  readonly #meanwhile: () => Promise<void>
   #dueAt = performance.now()
+  #sleptMs = 0
 
-  constructor(megabytesPerSecond: number) {
+  /** `meanwhile` runs after each second of waiting. */
+  constructor(megabytesPerSecond: number, meanwhile: () => Promise<void>) {
     this.#bytesPerMs = megabytesPerSecond * 1000
+    this.#meanwhile = meanwhile
   }
 
   /** Resolves when it is time for the next bytes. */
   async spent(bytes: number): Promise<void> {
     const now = performance.now()
     this.#dueAt = Math.max(this.#dueAt, now - CATCH_UP_MS) + bytes / this.#bytesPerMs
-    if (this.#dueAt - now >= 1) await sleep(this.#dueAt - now)
+    for (let leftMs = this.#dueAt - now; leftMs >= 1; leftMs = this.#dueAt - performance.now()) {
+      const ms = Math.min(leftMs, MEANWHILE_MS)
+      await sleep(ms)
+      this.#sleptMs += ms
+      if (this.#sleptMs < MEANWHILE_MS) continue
+      this.#sleptMs = 0
+      await this.#meanwhile()
+    }
   }
 }
 

@@ -97,7 +97,7 @@ class BackupRun {
       this.#bytes += bytes.byteLength
       return append(bytes)
     }
-    this.#pace = new Pace(rate)
+    this.#pace = new Pace(rate, () => this.#keepAlive())
     this.#borrower = new Borrower(this.#append, this.#pace)
   }
 
@@ -137,6 +137,11 @@ class BackupRun {
   async end(): Promise<void> {
     await Promise.all(Array.from(this.#brokers.values(), (broker) => broker.end()))
     await this.#borrower.stop()
+  }
+
+  async #keepAlive(): Promise<void> {
+    throwIfInterrupted(this.#context)
+    await Promise.all(Array.from(this.#brokers.values(), (broker) => broker.keepAlive()))
   }
 
   /** True: something was copied. */
@@ -242,6 +247,14 @@ class BrokerSource {
     void this.#call(END, LOOK_MS)
     this.#id = randomUUID()
     return undefined
+  }
+
+  /** A release without a hold does nothing, but the broker does not take the command for dead. */
+  async keepAlive(): Promise<void> {
+    const { loan, borrowedUntil } = this
+    if ((await this.ask(RELEASE, false)) === undefined) return
+    this.loan = loan
+    this.borrowedUntil = borrowedUntil
   }
 
   async end(): Promise<void> {
