@@ -26,6 +26,13 @@ describe('parseServerConfig', () => {
     expect(config.listeners).toMatchObject({ mqtt: 1884, kafka: 29_092 })
   })
 
+  test('--http-tls reaches the broker, and needs a certificate', () => {
+    const files = ['--tls-cert', 'tls.crt', '--tls-key', 'tls.key']
+    expect(brokerConfig(parseServerConfig(files)).isHttpSecure).toBe(false)
+    expect(brokerConfig(parseServerConfig([...files, '--http-tls'])).isHttpSecure).toBe(true)
+    expect(() => parseServerConfig(['--http-tls'])).toThrow('needs --tls-cert')
+  })
+
   test('storage elsewhere is not served again', () => {
     const ports = (...args: string[]) =>
       serverPorts(parseServerConfig(args)).map(({ port }) => port)

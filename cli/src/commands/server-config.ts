@@ -28,6 +28,7 @@ export interface ServerConfig {
   readonly internalHost: string
   readonly internalTls: InternalTlsConfig
   readonly httpHost: string
+  readonly isHttpSecure: boolean
   readonly advertiseHost: string
   /** The broker's HTTP speaks for the process: its other parts have none. */
   readonly ports: Readonly<Record<'http' | 'brokerGrpc' | 'placement' | 'storage', number>>
@@ -53,6 +54,7 @@ One process with all roles: Placement Center, storage and broker.
   --internal-tls DIR     folder with tls.crt, tls.key and ca.crt: gRPC and links by mutual TLS only
   --insecure-internal    take plain connections too, from whoever reaches --internal-host
   --http-host HOST       interface for probes, metrics, administration and the console (127.0.0.1)
+  --http-tls             HTTPS there; needs --tls-cert and --tls-key
   --advertise-host HOST  host told to clients, and to whom an interface says only 0.0.0.0 (as --host)
   --mqtt-port PORT       (1883)
   --tls-cert FILE        PEM certificate: every protocol over TLS too
@@ -75,6 +77,10 @@ export function parseServerConfig(
   const { name: cluster, dataDir } = homeOf(flags, store)
   const host = flags.host ?? LOOPBACK
   const tls = tlsOf(flags['tls-cert'], flags['tls-key'])
+  const isHttpSecure = flags['http-tls'] === true
+  if (isHttpSecure && tls === undefined) {
+    throw usageError('--http-tls needs --tls-cert and --tls-key', 'robust server start --help')
+  }
   const open = LISTENERS.filter((each) => tls !== undefined || !each.tls)
   const listenerPort = ({ name, port }: ListenerDefinition): number => {
     const named = name === 'mqtt' ? flags['mqtt-port'] : undefined
@@ -89,6 +95,7 @@ export function parseServerConfig(
     host,
     ...internalOf(flags),
     httpHost: flags['http-host'] ?? LOOPBACK,
+    isHttpSecure,
     advertiseHost: flags['advertise-host'] ?? host,
     ports: {
       http: shifted(standardPorts.http),
@@ -190,6 +197,7 @@ export function brokerConfig(config: ServerConfig): BrokerConfig {
     proxied: [],
     grpcPort: ports.brokerGrpc,
     httpPort: ports.http,
+    isHttpSecure: config.isHttpSecure,
     packetBytesMax: PACKET_BYTES_MAX,
     startupTimeoutSeconds: 0,
     logLevel: config.logLevel,
@@ -212,6 +220,7 @@ function parseFlags(args: readonly string[]) {
         'internal-tls': text,
         'insecure-internal': { type: 'boolean' },
         'http-host': text,
+        'http-tls': { type: 'boolean' },
         'advertise-host': text,
         'mqtt-port': text,
         'tls-cert': text,

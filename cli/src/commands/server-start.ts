@@ -194,6 +194,7 @@ function banner(
   const { advertiseHost, ports, listeners } = config
   const at = (port: number, host = advertiseHost) => `${host}:${port}`
   const inside = (port: number) => at(port, toldHost(config.internalHost, config))
+  const scheme = config.isHttpSecure ? 'https' : 'http'
   const http = at(ports.http, toldHost(config.httpHost, config))
   const endpoint = (name: string): string => at(listeners[name] ?? 0)
   const examples = PROTOCOLS.flatMap((each) => each.examples({ first: endpoint, last: endpoint }))
@@ -204,7 +205,7 @@ function banner(
   const lines = [
     ['ready', `one process with all roles, in ${known.seconds.toFixed(1)} s (pid ${process.pid})`],
     ...Object.entries(listeners).map(([name, port]) => [name, at(port)]),
-    ['http', `http://${http}/api/v1/cluster  (also /readyz, /metrics, /api/v1/openapi.json)`],
+    ['http', `${scheme}://${http}/api/v1/cluster  (also /readyz, /metrics, /api/v1/openapi.json)`],
     [
       'grpc',
       `broker ${inside(ports.brokerGrpc)}  placement ${inside(ports.placement)}  storage ${storage}`,
