@@ -1,5 +1,5 @@
 /**
- * The groups of one owned shard. Stored are: that a group is there, its durable members, and its queue. Who is
+ * The groups of one owned shard. Stored are: that a group is there, its durable members, its queue and its claims. Who is
  * connected is told again by the brokers that have the sockets when the shard has moved.
  */
 import type { NewRecord, StorageAdapter } from '@robust/storage-adapters'
@@ -34,6 +34,7 @@ import {
   toStoredSubscription,
 } from '../core/stored-subscription.ts'
 import { Group, type Member } from './group.ts'
+import { GroupClaims } from './group-claims.ts'
 import { Queue } from './queue.ts'
 import { dropQueue, padded } from './queue-keys.ts'
 
@@ -88,11 +89,14 @@ export class GroupShard implements HostedGroups {
   readonly #turns = new KeyedMutex()
   readonly #outgoing = new Map<string, { node: string; to: SessionAddress; all: GroupDelivery[] }>()
   #newestId = 0
+  /** Monotonic, ms. Members have had their time to join this owner by the first. */
+  #tidyAtMs: number
   #timer: Timer | undefined
   #stopped = false
 
   constructor(options: GroupShardOptions) {
     this.#options = options
+    this.#tidyAtMs = options.clock.nowMs() + EMPTY_MS
   }
 
   async load(): Promise<void> {
@@ -101,6 +105,7 @@ export class GroupShard implements HostedGroups {
       const stored = decodeJson<StoredGroup>(value)
       this.#newestId = Math.max(this.#newestId, stored.id)
       const group = this.#open(key.slice(GROUPS.length), stored)
+      await group.claims.load(storage)
       await group.queue.load()
       this.#emptySince.set(group, this.#options.clock.nowMs())
     }
@@ -189,7 +194,10 @@ export class GroupShard implements HostedGroups {
 
   #care(): void {
     const now = this.#options.clock.nowMs()
+    const tidies = now >= this.#tidyAtMs
+    if (tidies) this.#tidyAtMs = now + EMPTY_MS
     for (const group of this.#groups.values()) {
+      if (tidies) group.tidy()
       if (group.queue.isBusy) group.queue.maintain().catch((error) => this.#failed(error))
       const since = this.#emptySince.get(group)
       if (group.members.size === 0 && since !== undefined && now - since >= EMPTY_MS) {
@@ -231,6 +239,7 @@ export class GroupShard implements HostedGroups {
     const group = new Group({
       name,
       queue,
+      claims: new GroupClaims(this.#options.writer, prefixOf(id)),
       keeps,
       dispatch,
       push: (node, to, delivery) => this.#push(node, to, delivery),
@@ -306,7 +315,6 @@ function awayMember(session: string, subscription: Subscription): Member {
     durable: true,
     subscription,
     consumer: undefined,
-    begun: new Set(),
   }
 }
 

@@ -1,6 +1,7 @@
 /**
  * One group of sessions that share a filter: a queue, and its members as consumers of it. What was given to a member
- * that goes before it has it is given to another. At-most-once messages touch no storage.
+ * that goes before it has it is given to another, unless it is to come exactly once (group-claims.ts). At-most-once
+ * messages touch no storage.
  */
 
 import type { GroupDelivery } from '../core/groups/group-delivery.ts'
@@ -11,7 +12,7 @@ import type { DispatchStrategy } from '../core/queues/queue-policy.ts'
 import type { Received } from '../core/queues/queue-requests.ts'
 import { fromRecord, toRecord } from '../core/record.ts'
 import type { Consumer } from './consumer.ts'
-import type { Entry } from './entry.ts'
+import type { Claim, Claimant, GroupClaims } from './group-claims.ts'
 import type { Queue } from './queue.ts'
 
 export interface Member {
@@ -23,13 +24,12 @@ export interface Member {
   durable: boolean
   subscription: Subscription
   consumer: Consumer | undefined
-  /** Exactly-once messages that were sent to it, by level and offset: nobody else may get them. [MQTT-4.8.2-5] */
-  readonly begun: Set<string>
 }
 
 export interface GroupOptions {
   readonly name: string
   readonly queue: Queue
+  readonly claims: GroupClaims
   readonly keeps: boolean
   readonly dispatch: () => DispatchStrategy
   readonly push: (node: string, to: SessionAddress, delivery: GroupDelivery) => void
@@ -38,6 +38,7 @@ export interface GroupOptions {
 export class Group {
   readonly name: string
   readonly queue: Queue
+  readonly claims: GroupClaims
   readonly members = new Map<string, Member>()
   readonly #options: GroupOptions
   /** Some member has ever wanted messages acknowledged. Stored, since members join a new owner one by one. */
@@ -49,6 +50,7 @@ export class Group {
     this.#options = options
     this.name = options.name
     this.queue = options.queue
+    this.claims = options.claims
     this.keeps = options.keeps
   }
 
@@ -66,9 +68,12 @@ export class Group {
       durable,
       subscription,
       consumer: undefined,
-      begun: new Set(),
     }
     this.members.set(to.session, member)
+    for (const claim of this.claims.of(to.session)) {
+      if (claim.at === claimantOf(member).at) this.#sendAgain(claim)
+      else this.#end(claim)
+    }
     member.consumer = this.queue.receivers.addConsumer(
       {
         id: to.session,
@@ -91,7 +96,17 @@ export class Group {
     await this.#disconnect(member)
     if (!forever && member.durable) return 'away'
     if (this.members.get(to.session) === member) this.members.delete(to.session)
+    for (const claim of this.claims.of(to.session)) this.#end(claim)
     return 'gone'
+  }
+
+  /** Ends the claims of sessions that have not joined this owner, and those whose messages have expired. */
+  tidy(): void {
+    const { length, leased } = this.queue.store
+    for (const claim of this.claims.all()) {
+      if (length + leased === 0) this.claims.delete(claim)
+      else if (!this.members.has(claim.session)) this.#end(claim)
+    }
   }
 
   async #disconnect(member: Member): Promise<void> {
@@ -99,8 +114,10 @@ export class Group {
     member.node = undefined
     member.consumer = undefined
     if (consumer === undefined) return
-    const isItsOwn = (entry: Entry): boolean => member.begun.has(placeOf(entry))
-    await this.queue.removeConsumer(consumer, { isItsOwn })
+    for (const claim of this.claims.of(member.session)) {
+      if (claim.state === 'storing') this.claims.delete(claim)
+    }
+    await this.queue.removeConsumer(consumer)
   }
 
   /** At most once: to one that is there. */
@@ -124,23 +141,31 @@ export class Group {
     if (consumer !== undefined && isCurrent) this.queue.receivers.consumers.allow(consumer, credit)
     return this.queue.change(() => {
       for (const { id, level, offset, lease } of done) {
-        member?.begun.delete(placeOf({ level, offset }))
         const receipt = { queueId: id, queue: this.name, level, offset, lease }
-        this.queue.settleOne({ receipt, action: { kind: 'acknowledge' } })
+        const outcome = this.queue.settleOne({ receipt, action: { kind: 'acknowledge' } })
+        const claim = this.claims.get(receipt)
+        const isOver = outcome !== 'stale' && id === this.queue.id
+        if (claim !== undefined && isOver) this.claims.delete(claim)
       }
     })
   }
 
   /** Called while the queue is being served: what follows must not wait. */
-  #give(member: Member, { receipt, record, deliveries }: Received): void {
+  #give(member: Member, received: Received): void {
+    const { receipt, record, deliveries } = received
+    const claim = this.claims.get(receipt)
+    if (claim !== undefined) {
+      this.#hold(claim, received, member)
+      return
+    }
     const { message } = fromRecord({ ...record, offset: receipt.offset })
     const { level, offset, lease, queueId: id } = receipt
     const qos = guaranteeOf(message, member.subscription)
     const redelivered = deliveries > 1
-    // The message goes to the queue of a durable session first, and stays the session's own by that.
-    if (qos === 2 && !member.durable) member.begun.add(placeOf({ level, offset }))
     if (qos > 0) {
-      this.#push(member, message, { receipt: { id, level, offset, lease }, redelivered })
+      const how = { receipt: { id, level, offset, lease }, redelivered }
+      if (qos === 1) this.#push(member, message, how)
+      else this.claims.add(receipt, claimantOf(member), () => this.#push(member, message, how))
       return
     }
     // At most once for this member: it is done when it is sent.
@@ -148,6 +173,56 @@ export class Group {
     const settled = { id, level, offset, lease }
     const { to } = member
     void this.settle({ group: this.name, to, done: [settled], credit: 1 }).catch(() => undefined)
+  }
+
+  /** Takes a claimed message from the member that the queue has chosen, and keeps it for its claimant. */
+  #hold(claim: Claim, received: Received, { consumer }: Member): void {
+    const { store, receivers } = this.queue
+    const { level, offset, lease } = received.receipt
+    const entry = store.lane(level).entries.get(offset)
+    if (entry === undefined) return
+    claim.held = received
+    this.#change(() => {
+      receivers.release(entry)
+      store.adopt(entry, { lease, consumer: undefined, deliveries: entry.deliveries })
+      // The claimant spends no credit on it either: a session that has the message already gives none back.
+      if (consumer !== undefined) receivers.consumers.allow(consumer, 1)
+    })
+    if (claim.state === 'ended') this.#end(claim)
+    else this.#sendAgain(claim)
+  }
+
+  /** The member's broker knows whether the client has had the message. */
+  #sendAgain({ session, state, held }: Claim): void {
+    const member = this.members.get(session)
+    if (member === undefined || held === undefined || state === 'ended') return
+    const { level, offset, lease, queueId: id } = held.receipt
+    const { message } = fromRecord({ ...held.record, offset })
+    this.#push(member, message, { receipt: { id, level, offset, lease }, redelivered: true })
+  }
+
+  /**
+   * The claimant has gone for good. A durable session says so when its inbox has a message, so others get what it has not
+   * spoken of; the client of any other session may have the message, so nobody gets it.
+   */
+  #end(claim: Claim): void {
+    const { held, at } = claim
+    claim.state = 'ended'
+    if (held === undefined && at !== undefined) return
+    this.#change(() => {
+      this.claims.delete(claim)
+      if (held === undefined) return
+      const { store } = this.queue
+      const entry = store.lane(held.receipt.level).entries.get(held.receipt.offset)
+      if (entry?.state !== 'leased') return
+      if (at === undefined) this.queue.giveBack(entry, { delayMs: 0, failed: false })
+      else store.finish(entry)
+    })
+  }
+
+  /** A change that is lost with the shard is made again by the next owner. */
+  #change(run: () => void): void {
+    this.queue.change(run).catch(() => undefined)
   }
 
   #push(
@@ -167,8 +242,8 @@ export class Group {
   }
 }
 
-function placeOf({ level, offset }: { readonly level: number; readonly offset: number }): string {
-  return `${level}/${offset}`
+function claimantOf({ session, durable, node, nodeEpoch }: Member): Claimant {
+  return { session, at: durable ? undefined : `${node}/${nodeEpoch}` }
 }
 
 function guaranteeOf(message: Message, subscription: Subscription): QoS {

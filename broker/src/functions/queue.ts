@@ -345,11 +345,7 @@ export class Queue {
    */
   async removeConsumer(
     consumer: Consumer,
-    {
-      isItsOwn,
-      failed = true,
-      keptMs = 0,
-    }: { isItsOwn?: (entry: Entry) => boolean; failed?: boolean; keptMs?: number } = {},
+    { failed = true, keptMs = 0 }: { failed?: boolean; keptMs?: number } = {},
   ): Promise<void> {
     const { consumers } = this.receivers
     consumers.remove(consumer)
@@ -358,8 +354,7 @@ export class Queue {
       for (const entry of [...consumer.inFlight]) {
         consumers.take(consumer, entry)
         if (entry.state !== 'leased' || entry.consumer !== consumer.id) continue
-        if (isItsOwn?.(entry) === true) this.store.finish(entry)
-        else if (keptMs > 0) this.store.leaveWithClient(entry, this.store.nowMs + keptMs)
+        if (keptMs > 0) this.store.leaveWithClient(entry, this.store.nowMs + keptMs)
         else this.giveBack(entry, { delayMs: 0, failed })
       }
     })

@@ -33,6 +33,8 @@ interface Said {
   credit: number
 }
 
+/** Completed exactly-once messages that are known when a group sends them again. */
+const COMPLETED_MAX = 2_048
 const RETRY_MS = 1_000
 /** The owner gives a leaving member's messages to others, so it is told however long it takes to find one. */
 const LEAVE_WAIT_MS = 24 * 3_600_000
@@ -44,6 +46,9 @@ export class GroupMemberships {
   /** Exactly-once messages that went through the inbox, by token, then by their offset there: their groups. */
   readonly #enqueued = new Map<string, string>()
   readonly #inInbox = new Map<number, string>()
+  /** Exactly-once messages that go through no inbox, by their places: the newest receipt of those under way. */
+  #begun: Map<string, GroupReceipt> | undefined
+  #completed: Set<string> | undefined
   #ended = false
 
   constructor(options: GroupMembershipsOptions) {
@@ -112,9 +117,35 @@ export class GroupMemberships {
   }
 
   #deliver(delivery: GroupDelivery): void {
-    const { group, receipt } = delivery
+    const { group, receipt, qos } = delivery
+    if (qos === 2 && receipt !== undefined) {
+      this.#deliverOnce(delivery, receipt)
+      return
+    }
     this.#options.deliver(delivery, () => {
       if (receipt !== undefined) this.#say(group, receipt, 1)
+    })
+  }
+
+  /** A group that is joined again sends again what it has no receipt for. */
+  #deliverOnce(delivery: GroupDelivery, receipt: GroupReceipt): void {
+    const { group } = delivery
+    const place = `${receipt.id}/${receipt.level}/${receipt.offset}/${group}`
+    this.#begun ??= new Map()
+    this.#completed ??= new Set()
+    const [begun, completed] = [this.#begun, this.#completed]
+    if (completed.has(place)) {
+      this.#say(group, receipt, 1)
+      return
+    }
+    const isBegun = begun.has(place)
+    begun.set(place, receipt)
+    if (isBegun) return
+    this.#options.deliver(delivery, () => {
+      this.#say(group, begun.get(place), 1)
+      begun.delete(place)
+      if (completed.size >= COMPLETED_MAX) completed.delete(completed.values().next().value ?? '')
+      completed.add(place)
     })
   }
 

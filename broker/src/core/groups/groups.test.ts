@@ -1,13 +1,15 @@
 /** Shared subscriptions over several brokers' cores, with owners and members that go at any moment. */
 import { createMemoryStorage } from '@robust/storage-adapters'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { GroupShard } from '../../functions/group-shard.ts'
 import { CoreCluster, messageTo, TestClient, wanting } from '../../testing/core-cluster.ts'
 import { settle, VirtualClock } from '../../testing/virtual-clock.ts'
 import type { AttachedSession } from '../attached-session.ts'
 import type { Subscription } from '../message.ts'
 import { ShardWriter } from '../shard-writer.ts'
+import { rangeOf } from '../stored.ts'
 import type { GroupDelivery } from './group-delivery.ts'
+import { GroupMemberships } from './group-memberships.ts'
 import { isShared, plainFilter, shardOfGroup } from './shared-filter.ts'
 
 const GROUP = '$share/g/t/#'
@@ -304,4 +306,107 @@ describe('a shared subscription', () => {
     await cluster.clock.advance(100)
     expect(again.client.inbox).toEqual(['0', '1', '2'])
   })
+})
+
+describe('exactly-once messages of a shared subscription', () => {
+  const subscription = { qos: 2 } as const
+
+  /** The group is at `a`, and every other shard at `c`. */
+  async function threeBrokers(): Promise<CoreCluster> {
+    const cluster = new CoreCluster(createMemoryStorage(), 8)
+    for (const name of ['a', 'b', 'c']) cluster.join(name)
+    await cluster.ownAll((shard) => (shard === shardOfGroup(GROUP, 8) ? 'a' : 'c'))
+    return cluster
+  }
+
+  async function killOwner(cluster: CoreCluster): Promise<void> {
+    await cluster.kill('a')
+    await cluster.own(shardOfGroup(GROUP, 8), 'c')
+    await cluster.clock.advance(3_000)
+  }
+
+  async function claimsOf({ storage }: CoreCluster): Promise<unknown[]> {
+    const shard = shardOfGroup(GROUP, 8)
+    const found = await storage.scan({ shard, ...rangeOf('group-queue/'), limit: 100 })
+    return found.filter(({ key }) => key.includes('/claim/'))
+  }
+
+  test('stay with the member that has them when the owner dies', async () => {
+    const cluster = await threeBrokers()
+    const one = await member(cluster, 'b', 'one', { subscription, acknowledges: false })
+    await publish(cluster, 'b', 5, 2)
+    const two = await member(cluster, 'c', 'two', { subscription })
+    await killOwner(cluster)
+    expect([one.client.shared, two.client.shared]).toEqual([numbers(5), []])
+    for (const done of one.client.sharedDone.splice(0)) done()
+    await publish(cluster, 'b', 9, 2)
+    for (const done of one.client.sharedDone.splice(0)) done()
+    await cluster.clock.advance(3_000)
+    expect(sorted([...one.client.shared, ...two.client.shared])).toEqual(numbers(9))
+    expect(await claimsOf(cluster)).toEqual([])
+  })
+
+  test('go to nobody else when the member dies with the owner', async () => {
+    const cluster = await threeBrokers()
+    const one = await member(cluster, 'a', 'one', { subscription, acknowledges: false })
+    await publish(cluster, 'b', 3, 2)
+    const two = await member(cluster, 'b', 'two', { subscription })
+    await killOwner(cluster)
+    await publish(cluster, 'b', 4, 2)
+    await cluster.clock.advance(62_000)
+    expect([one.client.shared, two.client.shared]).toEqual([numbers(3), ['3']])
+    expect(await claimsOf(cluster)).toEqual([])
+  })
+
+  test.each([false, true])(
+    'come once if the owner dies as it sends them; durable: %s',
+    async (durable) => {
+      const cluster = await threeBrokers()
+      const one = await member(cluster, 'b', 'one', { subscription, durable })
+      // The first two reach the member and their receipts are lost; the others are lost on their way.
+      const push = GroupMemberships.prototype.push
+      const pushes = vi.spyOn(GroupMemberships.prototype, 'push')
+      pushes.mockImplementation(function (this: GroupMemberships, all) {
+        push.call(
+          this,
+          all.filter(({ message }) => message.address < 't/2'),
+        )
+      })
+      const receipts = vi.spyOn(GroupShard.prototype, 'settle').mockResolvedValue()
+      await publish(cluster, 'b', 5, 2)
+      await cluster.clock.advance(100)
+      const two = await member(cluster, 'c', 'two', { subscription })
+      pushes.mockRestore()
+      receipts.mockRestore()
+      await killOwner(cluster)
+      expect([durable ? one.client.inbox : one.client.shared, two.client.shared]).toEqual([
+        numbers(5),
+        [],
+      ])
+      expect(await claimsOf(cluster)).toEqual([])
+    },
+  )
+
+  test.each(['comes back', 'ends'])(
+    'wait for a durable member that is away until it %s',
+    async (how) => {
+      const cluster = await threeBrokers()
+      const options = { subscription, durable: true }
+      const one = await member(cluster, 'b', 'one', options)
+      const pushes = vi.spyOn(GroupMemberships.prototype, 'push').mockReturnValue()
+      await publish(cluster, 'b', 3, 2)
+      pushes.mockRestore()
+      const two = await member(cluster, 'c', 'two', { subscription })
+      await during(cluster, one.session.detach({ publishWill: false, expirySeconds: 10 }))
+      await cluster.clock.advance(1_000)
+      expect(two.client.shared).toEqual([])
+      const back =
+        how === 'ends'
+          ? undefined
+          : await member(cluster, 'c', 'one', { ...options, cleanStart: false })
+      await cluster.clock.advance(15_000)
+      expect([...(back?.client.inbox ?? []), ...two.client.shared]).toEqual(numbers(3))
+      expect(two.client.shared).toHaveLength(back === undefined ? 3 : 0)
+    },
+  )
 })
