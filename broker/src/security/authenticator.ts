@@ -107,7 +107,7 @@ export class Authenticator {
   readonly #checks = new Map<string, Promise<boolean>>()
   /** Secret of this process only. */
   readonly #secret = randomBytes(32)
-  readonly #revoked = new Set<(user: string) => void>()
+  readonly #revoked = new Set<(user: string, hasLostRights: boolean) => void>()
   readonly #changed = new Set<() => void>()
 
   readonly #methods = new Map<string, AuthenticationMethod>()
@@ -126,7 +126,7 @@ export class Authenticator {
         const wasBound = this.#bindsAnonymous
         this.#rules = new RuleBook(resources)
         // Clients that came in while there were no users are not asked about them.
-        if (this.isOpen && wasBound !== this.#bindsAnonymous) this.#revoke(ANONYMOUS)
+        if (this.isOpen && wasBound !== this.#bindsAnonymous) this.#revoke(ANONYMOUS, !wasBound)
         for (const listener of this.#changed) listener()
       })
     }
@@ -139,9 +139,9 @@ export class Authenticator {
 
   /**
    * `listener` is told of users whose clients must not stay connected. With `ANONYMOUS` are meant all that have proved
-   * nothing, whatever they call themselves.
+   * nothing, whatever they call themselves. `hasLostRights`: nothing more may be done in their name.
    */
-  onRevoked(listener: (user: string) => void): void {
+  onRevoked(listener: (user: string, hasLostRights: boolean) => void): void {
     this.#revoked.add(listener)
   }
 
@@ -203,7 +203,7 @@ export class Authenticator {
 
   /** The rules of who may come in have changed: whoever has proved nothing has to connect again. */
   settingsChanged(): void {
-    this.#revoke(ANONYMOUS)
+    this.#revoke(ANONYMOUS, false)
   }
 
   /** There is nobody yet to be told from others, and the client may come in as nobody. */
@@ -434,19 +434,20 @@ export class Authenticator {
     if (now === undefined) this.#users.delete(name)
     else this.#users.set(name, userOf(now))
     const after = this.#users.get(name)
-    const stays =
+    const keepsRights =
       after !== undefined &&
       !after.disabled &&
-      after.password === before?.password &&
       after.tenant === before?.tenant &&
-      after.isAdmin === before?.isAdmin
-    if (before !== undefined && !stays) this.#revoke(name)
+      (after.isAdmin || !before.isAdmin)
+    const stays =
+      keepsRights && after.password === before.password && after.isAdmin === before.isAdmin
+    if (before !== undefined && !stays) this.#revoke(name, !keepsRights)
     // The first user ends the time in which everybody was let in.
-    if (wasOpen && this.#users.size > 0) this.#revoke(ANONYMOUS)
+    if (wasOpen && this.#users.size > 0) this.#revoke(ANONYMOUS, true)
   }
 
-  #revoke(user: string): void {
-    for (const listener of this.#revoked) listener(user)
+  #revoke(user: string, hasLostRights: boolean): void {
+    for (const listener of this.#revoked) listener(user, hasLostRights)
   }
 
   /** Rules for users that there are not yet, as `kafka-acls` may add them first, take nothing from anybody. */

@@ -174,6 +174,37 @@ describe('rights that change', () => {
     expect((await bob.next('publish')).topic).toBe('last/word')
   })
 
+  const ann = (more: object) => () =>
+    bench.put('user', 'ann', { tags: [], credentials: { password }, ...more })
+  test.each([
+    ['deleted', 'last/word', () => bench.remove('user', 'ann')],
+    ['disabled', 'last/word', ann({ disabled: true })],
+    ['given another password', 'last/will', ann({ credentials: {} })],
+  ])('of a user that is %s leave %s as the next message', async (_, next, change) => {
+    users('ann', 'bob')
+    const bob = await bench.connected({}, as('bob'))
+    await bob.subscribe('last/#', 1)
+    const will = { topic: 'last/will', payload: Buffer.from('x'), qos: 1 }
+    const client = await bench.connected({}, as('ann', { clientId: 'testator', will }))
+    change()
+    await client.closed()
+    users('ann')
+    await bench.connected({}, as('ann', { clientId: 'testator' }))
+    await publish('last/word')
+    expect((await bob.next('publish')).topic).toBe(next)
+  })
+
+  test('with the first user leave no will of a client that had proved nothing', async () => {
+    const will = { topic: 'first/will', payload: Buffer.from('x'), qos: 1, retain: true }
+    const nobody = await bench.connected({}, { clientId: 'unproved', will })
+    users('bob')
+    await nobody.closed()
+    const bob = await bench.connected({}, as('bob', { clientId: 'unproved' }))
+    await bob.subscribe('first/#', 1)
+    await publish('first/word')
+    expect((await bob.next('publish')).topic).toBe('first/word')
+  })
+
   test('hold for a level that is called like a property of every object', async () => {
     users('ann')
     deny('class/constructor')

@@ -151,17 +151,19 @@ export class MqttServer implements ProtocolServer {
       },
       onClosed: (session, detached) => this.#sessionClosed(session, detached),
     }
-    security.onRevoked((user) => {
+    security.onRevoked((user, hasLostRights) => {
       for (const { session } of this.#connections) {
         const { connected } = session
         if (connected === undefined) continue
         const isMeant = user === ANONYMOUS && connected.isUnproved
-        if (isMeant || connected.user === user) session.revoke('its user has changed')
+        if (isMeant || connected.user === user)
+          session.revoke('its user has changed', { publishWill: !hasLostRights })
       }
     })
     security.onTenantEnd((tenant) => {
       for (const { session } of this.#connections) {
-        if (session.connected?.tenant === tenant) session.revoke('its tenant is deleted')
+        if (session.connected?.tenant === tenant)
+          session.revoke('its tenant is deleted', { publishWill: false })
       }
     })
     bans.onChange(() => {

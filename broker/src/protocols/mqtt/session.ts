@@ -357,8 +357,8 @@ export class MqttSession implements PacketSink, OtherSide {
     this.close({ reasonCode, reason: 'the client is banned', publishWill: true })
   }
 
-  revoke(reason: string): void {
-    this.close({ reasonCode: ReasonCode.notAuthorized, reason, publishWill: true })
+  revoke(reason: string, { publishWill = true } = {}): void {
+    this.close({ reasonCode: ReasonCode.notAuthorized, reason, publishWill })
   }
 
   /** Another connection has the session. [MQTT-3.1.4-3] */
