@@ -330,14 +330,19 @@ export class PartitionLog {
 
   /**
    * Appends a producer's record; those of a turn share a batch. Returns its offset, or why it is not taken. `done` runs
-   * when it is durable, or the shard is lost.
+   * when it is durable, or the shard is lost. `isPromised`: it was acknowledged under an earlier policy, so the present
+   * one does not refuse it.
    */
-  appendRecord(record: NewRecord, done: (outcome: CommitOutcome) => void): number | AppendFault {
+  appendRecord(
+    record: NewRecord,
+    done: (outcome: CommitOutcome) => void,
+    isPromised = false,
+  ): number | AppendFault {
     const { pressure, clock } = this.#options
     if (pressure.isFull) return 'full'
     const { compact, batchBytesMax } = this.policy
-    if (compact && record.key === null) return 'keyless'
-    if ((record.value?.length ?? 0) > batchBytesMax) return 'too-large'
+    if (compact && record.key === null && !isPromised) return 'keyless'
+    if ((record.value?.length ?? 0) > batchBytesMax && !isPromised) return 'too-large'
     const { delayMs } = pressure
     const told =
       delayMs === 0

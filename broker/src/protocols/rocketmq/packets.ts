@@ -26,6 +26,7 @@ export const REQUEST = {
   lockQueues: 41,
   unlockQueues: 42,
   checkClientConfig: 46,
+  putNameServerSetting: 100,
   routeOfTopic: 105,
   clusterInfo: 106,
   createGroup: 200,

@@ -59,6 +59,13 @@ test('a pop gives its group no offset that a consumer which pulls would begin at
   expect(answer.code).toBe(RESPONSE.queryNotFound)
 })
 
+test('a topic is made as an ordered one, and no other setting of a name server is taken', async () => {
+  const put = (namespace: string) =>
+    ask(REQUEST.putNameServerSetting, { namespace, key: 'orders', value: 'b1:2' })
+  expect((await put('ORDER_TOPIC_CONFIG')).code).toBe(RESPONSE.success)
+  expect((await put('other')).code).toBe(RESPONSE.notSupported)
+})
+
 describe('rates', () => {
   test('follow the messages, and fall to 0 when none come', async () => {
     await toNext('tenMinutes')

@@ -48,6 +48,15 @@ export async function createTopic(call: Call): Promise<Answer> {
   return DONE
 }
 
+/** `updateTopic -o true` asks that a topic's queues stay in its route when a broker dies. They always do, so nothing is kept. */
+export function putNameServerSetting(call: Call): Answer {
+  if (textField(call, 'namespace') !== 'ORDER_TOPIC_CONFIG') {
+    throw new RocketMqError('notSupported', 'name servers keep no settings')
+  }
+  authorizeManaging(call, textField(call, 'key'))
+  return DONE
+}
+
 interface Wanted {
   readonly topicName: string
   readonly readQueueNums?: number

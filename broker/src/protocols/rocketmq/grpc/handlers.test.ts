@@ -13,9 +13,10 @@ import { beforeEach, expect, test } from 'vitest'
 import { recordOf } from '../../../testing/log-fixtures.ts'
 import { RocketMqBench } from '../../../testing/rocketmq-fixtures.ts'
 import { joinProperties } from '../codec/stored-message.ts'
-import { REQUEST } from '../packets.ts'
+import { REQUEST, RESPONSE } from '../packets.ts'
 import type { GrpcCall } from './call.ts'
 import { ackMessage, changeInvisibleDuration, receiveMessage } from './consumers.ts'
+import { pullMessage } from './offsets.ts'
 import { sendMessage } from './producers.ts'
 import { queryAssignment, queryRoute } from './routes.ts'
 
@@ -177,4 +178,14 @@ test('each broker is read from by one queue, and written to by all', async () =>
   const { assignments } = await queryAssignment(call, { ...asked, group })
   expect(assignments).toHaveLength(1)
   expect((await queryRoute(call, { ...asked, topic: group })).messageQueues).toHaveLength(4)
+})
+
+test('a group that may not consume does not pull', async () => {
+  const stopped = { groupName: 'g', consumeEnable: false }
+  await bench.ask(await bench.connect(), REQUEST.createGroup, {}, stopped)
+  const request = { group, messageQueue: { topic: orders, id: 0 }, offset: 0, batchSize: 1 }
+  const stream = { request, write: () => true } as unknown as Parameters<typeof pullMessage>[1]
+  await expect(done(pullMessage(call, stream))).rejects.toMatchObject({
+    code: RESPONSE.noPermission,
+  })
 })

@@ -17,7 +17,7 @@ import {
   type UpdateOffsetResponse,
 } from '@robust/proto/rocketmq'
 import type { Topic } from '../../../core/topics/topic-logs.ts'
-import { shardOfGroup } from '../call.ts'
+import { authorizeGroup, shardOfGroup } from '../call.ts'
 import { readStored } from '../codec/stored-message.ts'
 import { filterOf } from '../filters.ts'
 import { PULL_MESSAGES_MAX, PULL_WAIT_MS_MAX } from '../limits.ts'
@@ -50,6 +50,7 @@ type Stream = ServerWritableStream<PullMessageRequest, PullMessageResponse>
 export async function pullMessage(call: GrpcCall, stream: Stream): Promise<void> {
   const { request } = stream
   const { topic, partition, shard } = await queueOf(call, request.messageQueue)
+  if (request.group?.name) await authorizeGroup(call, request.group.name)
   const { type, expression = '' } = request.filterExpression ?? {}
   const expressionType = type === FilterType.SQL ? EXPRESSION.sql : EXPRESSION.tag
   const asked = {

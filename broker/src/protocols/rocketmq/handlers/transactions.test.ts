@@ -36,3 +36,41 @@ test.each([{}, { topic: 'orders' }])('only a writer of its topic ends one: %o', 
   bench.access = { mayPublish: (name: string) => name === 'orders' } as unknown as Access
   expect(await end(producer, { commitOrRollback: COMMIT, ...named })).toBe(RESPONSE.success)
 })
+
+async function prepared() {
+  const bench = await new RocketMqBench().start()
+  bench.topic('orders')
+  const client = await bench.connect()
+  const ask = async (code: number, fields: Fields) => {
+    const opaque = client.send(code, fields, Buffer.from('half'))
+    for (let i = 0; i < 8; i++) await bench.logs.commit()
+    return client.answerTo(opaque)
+  }
+  const queue = { topic: 'orders', queueId: '0' }
+  const properties = joinProperties([[PROPERTY.producerGroup, 'p']])
+  const half = { ...queue, sysFlag: String(SYS_FLAG.prepared), properties }
+  const sent = await ask(REQUEST.sendMessage, half)
+  const commitLogOffset = BigInt(`0x${sent?.fields['msgId']?.slice(-16)}`).toString()
+  return {
+    bench,
+    commit: async () =>
+      (await ask(REQUEST.endTransaction, { commitLogOffset, commitOrRollback: COMMIT }))?.code,
+    end: async () => (await ask(REQUEST.getMaxOffset, queue))?.fields['offset'],
+  }
+}
+
+test.each([{ batchBytesMax: 2 }, { compact: true }])(
+  'an acknowledged one is committed although its topic has got %o since',
+  async (change) => {
+    const { bench, commit, end } = await prepared()
+    bench.logs.policy = { ...bench.logs.policy, ...change }
+    expect(await commit()).toBe(RESPONSE.success)
+    expect(await end()).toBe('1')
+  },
+)
+
+test('the commit of one whose topic was deleted says so', async () => {
+  const { bench, commit } = await prepared()
+  bench.topics.remove('default', 'orders')
+  expect(await commit()).toBe(RESPONSE.topicNotExist)
+})

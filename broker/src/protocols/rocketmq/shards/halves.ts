@@ -12,7 +12,7 @@ import { SYS_FLAG } from '../codec/stored-message.ts'
 import type { MessageContent } from '../mapping.ts'
 import { toRecord } from '../mapping.ts'
 import type { Answering } from './calls.ts'
-import { appendAll, contentOf, type Partitions, type SentContent } from './partitions.ts'
+import { contentOf, type Partitions, type SentContent } from './partitions.ts'
 
 interface Half {
   /** Id. */
@@ -140,16 +140,21 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
   }
 
   async #commit(at: OwnedShard, stored: Uint8Array): Promise<void> {
-    const { partitions, clock } = this.#options
+    const { partitions, clock, topics } = this.#options
     const { values, bytes } = decodeEnvelope<StoredHalf>(stored)
+    // The message stays: its producers are asked again if the topic is only not known here yet.
+    if (topics.byId(values.topic) === undefined) {
+      throw new BrokerError('NOT_FOUND', 'the topic of the message does not exist any more')
+    }
     const { served } = await partitions.open(at, values)
     const content = contentOf(values.content, bytes)
     const sysFlag = (content.sysFlag & ~SYS_FLAG.transactionMask) | SYS_FLAG.committed
     const record = toRecord({ ...content, sysFlag }, clock.wallMs())
-    const told = await new Promise<Parameters<Parameters<typeof appendAll>[2]>[0]>((resolve) =>
-      appendAll(served, [record], resolve),
-    )
-    if ('fault' in told) throw new BrokerError('UNAVAILABLE', 'the message cannot be stored now')
+    const isStored = await new Promise<boolean>((resolve) => {
+      const offset = served.appendRecord(record, (outcome) => resolve(outcome !== 'lost'), true)
+      if (typeof offset === 'string') resolve(false)
+    })
+    if (!isStored) throw new BrokerError('UNAVAILABLE', 'the message cannot be stored now')
   }
 
   async #look(): Promise<void> {
