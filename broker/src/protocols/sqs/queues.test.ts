@@ -5,6 +5,8 @@ import {
   GetQueueUrlCommand,
   ListQueuesCommand,
   ListQueueTagsCommand,
+  PurgeQueueCommand,
+  ReceiveMessageCommand,
   RemovePermissionCommand,
   SendMessageCommand,
   SetQueueAttributesCommand,
@@ -12,6 +14,7 @@ import {
   UntagQueueCommand,
 } from '@aws-sdk/client-sqs'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { BrokerError } from '../../core/errors.ts'
 import { clientOf, FIFO, FORMS, refusal, SqsUser } from '../../testing/sqs-client.ts'
 import { SqsBench } from '../../testing/sqs-fixtures.ts'
 
@@ -32,6 +35,24 @@ describe.each(FORMS)('in the %s form', (form) => {
       })
       await user.client.send(new CreateQueueCommand({ QueueName: 'twice' }))
       expect(isKnown).toBe(true)
+    })
+
+    test('beyond the limit of a tenant are refused in words that clients do not try again on', async () => {
+      const reached = new BrokerError('REFUSED', 'queue limit (1) is reached')
+      vi.spyOn(bench.queues, 'create').mockRejectedValueOnce(reached)
+      const refused = await refusal(user.client.send(new CreateQueueCommand({ QueueName: 'more' })))
+      expect(refused).toEqual({ name: 'OverLimit', message: reached.message })
+    })
+
+    test('that are temporary are purged, and not changed', async () => {
+      const lifetime = { exclusiveTo: undefined, untilUnused: true, idleMs: undefined }
+      await bench.queues.create('fleeting', { lifetime })
+      const queue = { QueueUrl: 'fleeting' }
+      await user.client.send(new SendMessageCommand({ ...queue, MessageBody: 'x' }))
+      await user.client.send(new PurgeQueueCommand(queue))
+      expect((await user.client.send(new ReceiveMessageCommand(queue))).Messages ?? []).toEqual([])
+      const tagged = user.client.send(new TagQueueCommand({ ...queue, Tags: { a: 'b' } }))
+      expect((await refusal(tagged))?.message).toMatch('is temporary')
     })
 
     test('are made, found by name, listed by prefix in pages and deleted', async () => {

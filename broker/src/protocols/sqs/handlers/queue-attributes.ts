@@ -83,10 +83,17 @@ export function linkedChange(
 
 /** By compare-and-set; `edit` may be asked again. Rejects with what it throws, and with BrokerError. */
 export async function changeQueue(
-  { name, tenant }: KnownQueue,
+  { name, tenant, lifetime }: KnownQueue,
   call: Call,
   edit: (before: KnownQueue) => AttributeChange,
 ): Promise<void> {
+  // The core's refusal would be told as throttling, which clients try again.
+  if (lifetime !== undefined) {
+    throw new SqsError(
+      'UnsupportedOperation',
+      `The queue ${name} is temporary: it stays as it was made.`,
+    )
+  }
   const seconds = String(Math.floor(call.services.clock.wallMs() / 1_000))
   await queuesOf(call).change(
     name,

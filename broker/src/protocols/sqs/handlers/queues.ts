@@ -1,4 +1,5 @@
 /** Queues themselves: CreateQueue, DeleteQueue, GetQueueUrl, ListQueues, PurgeQueue. */
+import { BrokerError } from '../../../core/errors.ts'
 import type { KnownQueue, QueueChange } from '../../../core/queues/queues.ts'
 import { type Attributes, attributesOf, changeOf, ownOf, policyOfNew } from '../attributes.ts'
 import { ask, type Call, findQueue, queueAt, queueNamed, queuesOf, regionFrom } from '../call.ts'
@@ -46,13 +47,19 @@ export async function createQueue(
     dialects: { [PROTOCOL]: { ...own, ...present(asked.own), ...taggedWith(tags) } },
   }
   for (const place of placesOf(QueueName, region)) {
-    const { queue, existed } = await queuesOf(call).create(place, change, tenant)
+    const { queue, existed } = await queuesOf(call).create(place, change, tenant).catch(overLimit)
     // The name is that of another region's queue.
     if (!isSeenFrom(region, queue)) continue
     if (existed) checkSame(queue, Attributes, call)
     return { QueueUrl: queueUrl(origin, queue) }
   }
   throw new Error(`a queue ${QueueName} of ${region} is of another region`)
+}
+
+/** The core's refusal would be told as throttling, which clients try again. */
+function overLimit(error: unknown): never {
+  const isRefused = error instanceof BrokerError && error.code === 'REFUSED'
+  throw isRefused ? new SqsError('OverLimit', error.message) : error
 }
 
 /** Whether it is to be an ordered queue. Throws SqsError. */
@@ -165,10 +172,12 @@ export async function purgeQueue(
 }
 
 async function setPurged(
-  { name, tenant }: KnownQueue,
+  { name, tenant, lifetime }: KnownQueue,
   call: Call,
   edit: (own: Attributes) => Attributes,
 ): Promise<void> {
+  // A temporary queue cannot keep the time, so it may be purged at any.
+  if (lifetime !== undefined) return
   await queuesOf(call).change(
     name,
     (queue) => ({ dialects: { [PROTOCOL]: edit(ownOf(queue)) } }),
