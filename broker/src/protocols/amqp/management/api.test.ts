@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { ManagementBench } from '../../../testing/management-bench.ts'
+import { FRAME_BYTES_MAX, MESSAGE_BYTES_MAX } from '../limits.ts'
 import type { ClusterClient } from './ports.ts'
 
 let bench: ManagementBench
@@ -425,4 +426,19 @@ test.each([
   const answered = await bench.ask(method, path, { body })
   expect(answered.status).toBe(400)
   expect(answered.body).toMatchObject({ reason: expect.stringContaining(reason) })
+})
+
+test('a published message is no larger than over AMQP', async () => {
+  const publish = (bytes: number) => {
+    const body = { ...message, payload: 'x'.repeat(bytes) }
+    return bench.ask('POST', '/exchanges/%2F/amq.default/publish', { body })
+  }
+  expect(await publish(MESSAGE_BYTES_MAX + 1)).toMatchObject({
+    status: 400,
+    body: { reason: expect.stringContaining('larger than configured max size') },
+  })
+  expect((await publish(MESSAGE_BYTES_MAX)).status).toBe(200)
+  const large = { ...message, properties: { headers: { a: 'x'.repeat(FRAME_BYTES_MAX) } } }
+  const answered = await bench.ask('POST', '/exchanges/%2F/amq.default/publish', { body: large })
+  expect(answered).toMatchObject({ status: 400 })
 })
