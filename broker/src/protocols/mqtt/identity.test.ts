@@ -195,8 +195,8 @@ describe('rights that change', () => {
   })
 
   test('with the first user leave no will of a client that had proved nothing', async () => {
-    const will = { topic: 'first/will', payload: Buffer.from('x'), qos: 1, retain: true }
-    const nobody = await bench.connected({}, { clientId: 'unproved', will })
+    const will = { topic: 'first/will', payload: Buffer.from('x'), retain: true }
+    const nobody = await bench.connected({}, { clientId: 'unproved', will: { ...will, qos: 1 } })
     users('bob')
     await nobody.closed()
     const bob = await bench.connected({}, as('bob', { clientId: 'unproved' }))
