@@ -9,7 +9,7 @@ import { decodeJson, encodeJson, rangeOf, scanAll } from '../core/stored.ts'
 
 export interface Claimant {
   readonly session: string
-  /** The broker and its epoch, for a session that ends with its connection. Undefined: the session is durable. */
+  /** The attachment of a session that ends with its connection. Undefined: the session is durable. */
   readonly at: string | undefined
 }
 

@@ -242,8 +242,8 @@ export class Group {
   }
 }
 
-function claimantOf({ session, durable, node, nodeEpoch }: Member): Claimant {
-  return { session, at: durable ? undefined : `${node}/${nodeEpoch}` }
+function claimantOf({ session, durable, to: { attachment } }: Member): Claimant {
+  return { session, at: durable ? undefined : `${attachment.epoch}/${attachment.counter}` }
 }
 
 function guaranteeOf(message: Message, subscription: Subscription): QoS {

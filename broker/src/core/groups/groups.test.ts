@@ -346,6 +346,19 @@ describe('exactly-once messages of a shared subscription', () => {
     expect(await claimsOf(cluster)).toEqual([])
   })
 
+  test('go to no later session of the same name', async () => {
+    const cluster = await threeBrokers()
+    const one = await member(cluster, 'b', 'one', { subscription, acknowledges: false })
+    await publish(cluster, 'b', 3, 2)
+    const leaves = vi.spyOn(GroupShard.prototype, 'leave').mockResolvedValue()
+    await during(cluster, one.session.detach({ publishWill: false, expirySeconds: undefined }))
+    await killOwner(cluster)
+    leaves.mockRestore()
+    const later = await member(cluster, 'b', 'one', { subscription })
+    await publish(cluster, 'b', 4, 2)
+    expect(later.client.shared).toEqual(['3'])
+  })
+
   test('go to nobody else when the member dies with the owner', async () => {
     const cluster = await threeBrokers()
     const one = await member(cluster, 'a', 'one', { subscription, acknowledges: false })
