@@ -361,7 +361,9 @@ describe('a backup', () => {
     const read = async (): Promise<void> => {
       for await (const _ of client.backup({}));
     }
-    await expect(read()).rejects.toMatchObject({ code: status.FAILED_PRECONDITION })
+    // A follower that has not heard of the leader yet says UNAVAILABLE.
+    const refusal = () => read().catch(({ code }: ServiceError) => code)
+    await expect.poll(refusal, SLOW).toBe(status.FAILED_PRECONDITION)
   })
 
   it('begins a new cluster, in which no number is given out again', async () => {
