@@ -1,8 +1,8 @@
 /**
  * A broker's part in `robust backup create`. It copies its shards page by page between their commits and passes on what
  * is committed meanwhile. It lends the bulk of long logs to a command that can read them from the storage node, which
- * keeps those bytes out of its clients' way. At the end all brokers hold their commits for an instant, which is the moment that the backup
- * shows. The command drives every step, and nothing here waits long for a command that has died.
+ * keeps those bytes out of its clients' way. At the end all brokers hold their commits for an instant, which is the
+ * moment that the backup shows. The command drives every step, and nothing here waits long for a command that has died.
  */
 import { randomUUID } from 'node:crypto'
 import { control } from '@robust/proto'

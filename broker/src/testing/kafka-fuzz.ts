@@ -42,6 +42,31 @@ const ELSEWHERE = new Set([6, 16])
 
 type Fields = Record<string, unknown>
 
+/** Values that are right in every story. */
+const USUAL: Fields = {
+  producerId: -1,
+  producerEpoch: -1,
+  generationId: -1,
+  currentLeaderEpoch: -1,
+  sessionTimeoutMs: 6_000,
+  rebalanceTimeoutMs: 1_000,
+  transactionTimeoutMs: 5_000,
+  timeoutMs: 1_000,
+  maxBytes: 10_000,
+  maxRecords: 1,
+  batchSize: 1,
+  partitionLimit: 10,
+  acks: -1,
+  numPartitions: 1,
+  replicationFactor: 1,
+  count: 2,
+  acknowledgeTypes: 1,
+  offset: 1,
+  retentionTimeMs: -1,
+  lastFetchedEpoch: -1,
+  durationFilterMs: -1,
+}
+
 export interface KafkaFuzz {
   readonly ports: readonly number[]
   /** Each has a partition 0. */
@@ -83,20 +108,28 @@ class Client {
     const id = `fuzz-${seed}-${number}`
     const topic = this.story[0] === 'CreateTopics' ? id : this.#oneOf(topics)
     this.#known = {
-      ...{ name: topic, topicName: topic, resourceName: topic, resourceType: 2 },
-      ...{ subscribedTopicNames: topic, 'subtopologies.sourceTopics': topic, subtopologyId: '0' },
-      ...{ groupId: id, groups: id, groupIds: id, key: id, keys: id, processId: id },
-      ...{
-        memberId: this.story.includes('JoinGroup') || this.story[0] === 'OffsetCommit' ? '' : id,
-      },
-      ...{ transactionalId: this.story[0] === 'InitProducerId' ? id : null, transactionalIds: id },
-      ...{ producerId: -1, producerEpoch: -1, generationId: -1, currentLeaderEpoch: -1 },
-      ...{ protocolType: 'consumer', protocolName: topic, replicaId: -1, sessionEpoch: -1 },
-      ...{ sessionTimeoutMs: 6_000, rebalanceTimeoutMs: 1_000, transactionTimeoutMs: 5_000 },
-      ...{ timeoutMs: 1_000, maxBytes: 10_000, maxRecords: 1, batchSize: 1, partitionLimit: 10 },
-      ...{ acks: -1, numPartitions: 1, replicationFactor: 1, count: 2, acknowledgeTypes: 1 },
-      ...{ offset: 1, retentionTimeMs: -1, lastFetchedEpoch: -1, durationFilterMs: -1 },
-      ...{ committed: this.#below(2) === 0 },
+      ...USUAL,
+      name: topic,
+      topicName: topic,
+      resourceName: topic,
+      resourceType: 2,
+      subscribedTopicNames: topic,
+      'subtopologies.sourceTopics': topic,
+      subtopologyId: '0',
+      groupId: id,
+      groups: id,
+      groupIds: id,
+      key: id,
+      keys: id,
+      processId: id,
+      memberId: this.story.includes('JoinGroup') || this.story[0] === 'OffsetCommit' ? '' : id,
+      transactionalId: this.story[0] === 'InitProducerId' ? id : null,
+      transactionalIds: id,
+      protocolType: 'consumer',
+      protocolName: topic,
+      replicaId: -1,
+      sessionEpoch: -1,
+      committed: this.#below(2) === 0,
     }
   }
 

@@ -29,7 +29,12 @@ function managed(mayPublish?: (subject: string) => boolean) {
   const rights = { tenant: 'default', mayPublish, maySubscribe: () => true, may: () => false }
   const endpoint = {
     services: { exchanges, queues, administer, counts: { denied: 0 } },
-    ...{ exchanges, queues, tenant: 'default', virtualHost: '/', user: 'ann', identity: {} },
+    exchanges,
+    queues,
+    tenant: 'default',
+    virtualHost: '/',
+    user: 'ann',
+    identity: {},
     access: mayPublish && (rights as unknown as Access),
   } as unknown as Endpoint
   const ask = (method: string, path: string, fields: Record<string, Value> = {}) =>
