@@ -11,6 +11,8 @@ export default defineConfig({
     // No picture or style inside of another file: the page's policy forbids it.
     assetsInlineLimit: 0,
     modulePreload: { polyfill: false },
+    // One script: a part that is fetched later could be missing once the broker is gone or upgraded.
+    rolldownOptions: { output: { codeSplitting: false } },
     reportCompressedSize: false,
   },
   server: { proxy: { '/api': 'http://localhost:8080' } },

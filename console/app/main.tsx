@@ -1,6 +1,7 @@
 /** The console: one page that shows what its address says. */
+import { signal } from '@preact/signals'
 import { render } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect } from 'preact/hooks'
 import { LocationProvider, Route, Router, useLocation } from 'preact-iso'
 import { Keys } from './keys.tsx'
 import { follow, lostSince, otherConsoles, overview, unfollow } from './live.ts'
@@ -18,22 +19,23 @@ import { ask, learnVisit, RequestError, visit, visitor } from './request.ts'
 import { PAGES } from './sections.ts'
 import { type Theme, theme } from './theme.ts'
 
+const waiting = signal('Asking the broker …')
+
+// The first questions do not wait for a frame to be painted, as those of `useEffect` would.
+learnVisit().catch((error: unknown) => {
+  const isNobody = error instanceof RequestError && error.status === 401
+  if (!isNobody) waiting.value = error instanceof Error ? error.message : String(error)
+})
+
 function App() {
-  const [problem, setProblem] = useState('')
-  useEffect(() => {
-    learnVisit().catch((error: unknown) => {
-      const isNobody = error instanceof RequestError && error.status === 401
-      if (!isNobody) setProblem(error instanceof Error ? error.message : String(error))
-    })
-  }, [])
   const { value } = visit
   if (value === 'nobody') return <SignInPage />
   if (value !== 'unknown') return <Console />
-  return <main class="waiting">{problem === '' ? 'Asking the broker …' : problem}</main>
+  return <main class="waiting">{waiting.value}</main>
 }
 
 function Console() {
-  useEffect(() => {
+  useLayoutEffect(() => {
     follow()
     return unfollow
   }, [])

@@ -1,18 +1,17 @@
-/** Numbers, times and colours, the same on every page. */
-
-const SHORT = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 })
-const WHOLE = new Intl.NumberFormat('en')
+/** Numbers, times and colours, the same on every page. `Intl` is left alone: its first use is a sixth of a page's first view. */
 
 /** 1,234 */
 export function whole(number: number): string {
-  return WHOLE.format(number)
+  return String(Math.round(number)).replaceAll(/\B(?=(\d{3})+$)/g, ',')
 }
 
 /** 0, 0.4, 87, 12.3K */
 export function rate(perSecond: number): string {
-  return perSecond >= 10 && perSecond < 1_000
-    ? String(Math.round(perSecond))
-    : SHORT.format(Math.round(perSecond * 10) / 10)
+  const inTenths = (unit: number): number => Math.round((perSecond * 10) / unit) / 10
+  if (perSecond < 10) return String(inTenths(1))
+  if (perSecond < 999.5) return String(Math.round(perSecond))
+  if (inTenths(1e3) < 1_000) return `${inTenths(1e3)}K`
+  return inTenths(1e6) < 1_000 ? `${inTenths(1e6)}M` : `${inTenths(1e9)}B`
 }
 
 export function bytes(number: number): string {
@@ -33,7 +32,9 @@ export function duration(ms: number): string {
 /** 17:33:30, with the date when it was another day. */
 export function clock(timeMs: number): string {
   const date = new Date(timeMs)
-  const time = date.toLocaleTimeString('en-GB')
+  const time = [date.getHours(), date.getMinutes(), date.getSeconds()]
+    .map((part) => String(part).padStart(2, '0'))
+    .join(':')
   const isToday = date.toDateString() === new Date().toDateString()
   return isToday ? time : `${date.toLocaleDateString('en-CA')} ${time}`
 }

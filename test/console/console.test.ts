@@ -110,6 +110,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
         const { page, troubles } = await open(path, look)
         await page.getByRole('heading', { name: heading, level: 1, exact: true }).waitFor()
         await page.getByText(text).filter({ visible: true }).first().waitFor()
+        if (path === '/') await page.locator('.chart canvas').waitFor()
         const name = `${path.replaceAll(/[^a-z0-9]+/gi, '-').slice(1) || 'overview'}`
         const file = `${name}-${look.width}-${look.colorScheme}.png`
         await page.screenshot({ path: join(SHOWN, file) })

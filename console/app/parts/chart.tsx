@@ -1,6 +1,7 @@
 /** A chart over the last minutes. The library draws; colours come from the page's own. */
+import { signal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import uPlot from 'uplot'
+import type uPlot from 'uplot'
 import { dark } from '../theme.ts'
 import { rate } from '../words.ts'
 
@@ -26,6 +27,9 @@ const SPAN_MIN = 60
 /** A longer share of the span without values is drawn as a gap. */
 const GAP_SHARE = 1 / 30
 
+/** The library is slow to start, so it starts after the rest of a page is shown. */
+const library = signal<typeof uPlot | undefined>(undefined)
+
 export function Chart({ label, times, lines, height = 200, spanSeconds = 300 }: ChartProps) {
   const place = useRef<HTMLDivElement>(null)
   const plot = useRef<uPlot>(undefined)
@@ -34,10 +38,16 @@ export function Chart({ label, times, lines, height = 200, spanSeconds = 300 }: 
   const data = dataOf(times, lines, spanSeconds * 1_000 * GAP_SHARE)
   const newest = useRef(data)
   newest.current = data
+  const Plot = library.value
+  useEffect(() => {
+    void import('uplot').then((loaded) => {
+      library.value = loaded.default
+    })
+  }, [])
   useEffect(() => {
     const { current } = place
-    if (current === null) return undefined
-    const made = new uPlot(
+    if (current === null || Plot === undefined) return undefined
+    const made = new Plot(
       optionsOf(current, lines, { height, spanSeconds }),
       newest.current,
       current,
@@ -49,7 +59,7 @@ export function Chart({ label, times, lines, height = 200, spanSeconds = 300 }: 
       watch.disconnect()
       made.destroy()
     }
-  }, [names, isDark, height, spanSeconds])
+  }, [Plot, names, isDark, height, spanSeconds])
   useEffect(() => plot.current?.setData(data), [data])
   return (
     <div

@@ -1,5 +1,5 @@
 /** Answers that are asked for again while they are looked at. */
-import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
+import { useCallback, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Page } from '../../src/answers.ts'
 import { clusterVersion } from '../live.ts'
 import { ask, query, type RequestError } from '../request.ts'
@@ -30,7 +30,8 @@ export function usePolled<T>(
 ): Polled<T> {
   const [found, setFound] = useState<{ path: string; data?: T; error?: string }>()
   const [turn, setTurn] = useState(0)
-  useEffect(() => {
+  // The question goes out before the page is painted.
+  useLayoutEffect(() => {
     if (path === undefined) return undefined
     const end = new AbortController()
     let timer = 0
