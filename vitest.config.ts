@@ -14,6 +14,17 @@ const TIMED = [
   'test/storage/{power-loss,redis-failover,storage-pressure}.test.ts',
 ]
 
+/** These are the same on every Node, and a project of their own. */
+const LONG = ['raft/src/simulation/**', '**/{fuzz,soak}.test.ts']
+
+const unit = {
+  setupFiles,
+  expect: { poll: { timeout: 10_000 } },
+  // Only a test that hangs reaches this. A machine that is shared may need three times as long for any of them.
+  testTimeout: 60_000,
+  hookTimeout: 60_000,
+}
+
 const endToEnd = {
   setupFiles,
   // Generous: a condition that holds is seen at once, and a slow machine is no defect.
@@ -32,8 +43,8 @@ export default defineConfig({
       {
         ...source,
         test: {
+          ...unit,
           name: 'unit',
-          setupFiles,
           include: [
             '*/src/**/*.test.ts',
             'console/app/*.test.ts',
@@ -44,12 +55,18 @@ export default defineConfig({
             'test/soak/*.test.ts',
             'test/chaos/*-check.test.ts',
           ],
-          // Long, and the same on every Node: a project of its own.
-          exclude: ['raft/src/simulation/**', '**/{fuzz,soak}.test.ts'],
-          expect: { poll: { timeout: 10_000 } },
-          // Only a test that hangs reaches this. A machine that is shared may need three times as long for any of them.
-          testTimeout: 60_000,
-          hookTimeout: 60_000,
+          exclude: [...LONG, 'broker/src/**'],
+        },
+      },
+      // Loading the broker takes as long as most of its test files, so they share processes. None of them may mock a module.
+      {
+        ...source,
+        test: {
+          ...unit,
+          name: 'unit-broker',
+          include: ['broker/src/**/*.test.ts'],
+          exclude: LONG,
+          isolate: false,
         },
       },
       {

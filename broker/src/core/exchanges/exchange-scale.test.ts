@@ -1,5 +1,5 @@
 /**
- * Memory of a binding and time of a publish with many bindings. `ROBUST_BINDINGS=1000000 npx vitest run --project unit
+ * Memory of a binding and time of a publish with many bindings. `ROBUST_BINDINGS=1000000 npx vitest run --project unit-broker
  * broker/src/core/exchanges/exchange-scale.test.ts` measures a million and prints the figures.
  */
 import { setFlagsFromString } from 'node:v8'
