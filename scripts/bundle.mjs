@@ -18,10 +18,12 @@ const isLeftOut = (id) => NOT_BUNDLED.some((name) => id === name || id.startsWit
 
 /**
  * By library, the parts that it would only use when asked to, and that every start would parse: the API's description in YAML,
- * Fastify's default compilers (http/server.ts gives it others), and its requests without a socket.
+ * Fastify's default compilers (http/server.ts gives it others), its requests without a socket, and the parser of .proto files for
+ * gRPC's channelz and load reports.
  */
 const UNWANTED = Object.entries({
   '@fastify/swagger': ['yaml'],
+  '@grpc/grpc-js': ['@grpc/proto-loader'],
   fastify: ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler', 'light-my-request'],
 })
 const isUnwanted = (id, importer) =>

@@ -1,6 +1,4 @@
-// To be imported first: what V8 is told about its search for garbage. Flags on the command line could not follow the size
-// of the heap.
-import { availableParallelism } from 'node:os'
+// This tells V8 how to search for garbage. Flags on the command line could not follow the size of the heap.
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 
 /** For Buffers, until V8 goes through the whole heap. */
@@ -19,17 +17,9 @@ let lastLoop
 let quietMs = 0
 let isAsking = false
 
-// V8 looks for garbage in four more threads: on one core the event loop would wait for its turn behind all of them, up to
-// 100 ms at a time. Without them it goes in steps of some ms. What is young is cleared by several threads, too, which there
-// only wait for each other.
-if (availableParallelism() === 1) {
-  setFlagsFromString('--no-concurrent-marking')
-  setFlagsFromString('--no-parallel-scavenge')
-}
 // During a burst V8 may decide that some kind of object lives long, and allocate it in the old generation from then on. Each dead
 // one keeps its whole request alive there, which makes every minor collection four times as long.
 setFlagsFromString('--no-allocation-site-pretenuring')
-// A command that ends within a second does not notice.
 setInterval(keepRoom, 1000).unref()
 
 /**

@@ -5,7 +5,6 @@ import { existsSync, statSync } from 'node:fs'
 import module from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import './garbage-collection.js'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const compiled = join(root, 'cli/dist/main.js')
@@ -16,6 +15,9 @@ const WORKSPACES = [
 ]
 
 if (needsBuild()) build()
+// V8's flags slow the start down, so a command gets them only when it has run for a while.
+if (process.argv[3] === 'start') await import('./before-serving.js')
+else setTimeout(() => import('./garbage-collection.js'), 1000).unref()
 // Node 22 and newer keep what they have compiled.
 module.enableCompileCache?.()
 await import(isFresh() ? bundled : compiled)

@@ -121,6 +121,8 @@ async function backups(cluster: TestCluster): Promise<void> {
 }
 
 async function atSize(cluster: TestCluster): Promise<void> {
+  // With it Node reads all root certificates before any program begins, which doubles its start.
+  delete process.env['NODE_EXTRA_CA_CERTS']
   await robust(cluster, 'topic', 'create', 'model')
   await sayMedian('node alone', () => timed(() => execFileSync(process.execPath, ['-e', '0'])))
   for (const args of [['--help'], ['topic', 'list']]) {

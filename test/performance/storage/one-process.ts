@@ -8,7 +8,7 @@ import { openStorage } from '@robust/storage-adapters'
 import { appender, type Contestant, readBack, type Turn, WARM_UP_SECONDS } from './load.ts'
 import { bareLevelDb, bareRedis } from './peers.ts'
 
-const GARBAGE_COLLECTION = new URL('../../../cli/bin/garbage-collection.js', import.meta.url).href
+const GARBAGE_COLLECTION = new URL('../../../cli/bin/before-serving.js', import.meta.url).href
 
 /** `records` in a batch. */
 export type Job =
