@@ -94,6 +94,11 @@ export class Channel {
     return this.#isClosing
   }
 
+  /** The client waits for a confirm, or for the end of a commit. */
+  get owesAnswers(): boolean {
+    return !this.#isClosing && (this.#committing !== undefined || this.publisher.owesConfirms)
+  }
+
   send<N extends MethodName>(method: MethodOf<N>): void {
     if (!this.#isClosing) this.session.send(this.id, method)
   }

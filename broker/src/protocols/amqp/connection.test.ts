@@ -1,10 +1,11 @@
 // From the first byte to the last: who comes in, what is agreed on, heartbeats, and how a connection ends.
 
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { hashPassword } from '../../security/password-hash.ts'
 import { AmqpBench, type AmqpClient, frameOf } from '../../testing/amqp-fixtures.ts'
 import { settle, VirtualClock } from '../../testing/virtual-clock.ts'
 import { ByteWriter } from '../shared/byte-writer.ts'
+import type { ClientMove } from '../shared/protocol-server.ts'
 import { text, writeTable } from './codec/field-table.ts'
 import { OUR_HEADER } from './codec/protocol-header.ts'
 
@@ -369,6 +370,48 @@ describe('the end', () => {
     await settle()
     const told = clients.filter((client) => client.take('connection.close').length === 1)
     expect(told).toHaveLength(2)
+  })
+
+  const move = () => bench.server.moveClients(1, { closeOthers: true } as ClientMove)
+  const stop = () => void bench.server.stop()
+  const namesOf = (client: AmqpClient) => client.take().map(({ name }) => name)
+
+  test.each([move, stop])('by %o comes after the confirms of what was read', async (end) => {
+    const client = await bench.client()
+    await client.ask(1, 'queue.declare', { queue: 'q' })
+    await client.ask(1, 'confirm.select')
+    client.take()
+    bench.broker.held = []
+    client.publish(1, { routingKey: 'q', body: 'read' })
+    await settle()
+    end()
+    await settle()
+    client.publish(1, { routingKey: 'q', body: 'late' })
+    await settle()
+    expect(move()).toBe(0)
+    for (const stored of bench.broker.held) stored()
+    await clock.advance(100)
+    expect(namesOf(client)).toEqual(['basic.ack', 'connection.close'])
+    expect(bench.broker.queue('q')?.ready).toHaveLength(1)
+  })
+
+  test.each([
+    [50, ['tx.commit-ok', 'connection.close']],
+    [60_000, ['connection.close']],
+  ])('by a move waits a while for a commit of %i ms', async (commitMs, told) => {
+    const client = await bench.client()
+    await client.ask(1, 'queue.declare', { queue: 'q' })
+    await client.ask(1, 'tx.select')
+    client.take()
+    vi.spyOn(bench.broker.committing, 'commit').mockReturnValue(
+      new Promise((resolve) => clock.after(commitMs, () => resolve('accepted'))),
+    )
+    client.publish(1, { routingKey: 'q', body: 'm' })
+    client.send(1, 'tx.commit')
+    await settle()
+    move()
+    await clock.advance(3_000)
+    expect(namesOf(client)).toEqual(told)
   })
 
   test('comes for a user that has changed, and for one that is banned', async () => {

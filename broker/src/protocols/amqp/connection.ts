@@ -1,9 +1,11 @@
 /** The only file of AMQP that touches a socket: bytes in, back-pressure, bytes out, heartbeats, close. */
 import type { Duplex } from 'node:stream'
 import { BareSocket, type Taker } from '@robust/proto/node-internals'
+import { afterAnswers } from '../shared/last-answers.ts'
 import type { Peer } from '../shared/listener.ts'
 import { Outbox } from '../shared/outbox.ts'
 import type { ConnectedClient } from '../shared/protocol-server.ts'
+import type { AmqpError } from './codec/amqp-error.ts'
 import { HEARTBEAT } from './codec/content.ts'
 import { FrameReader } from './codec/frame-reader.ts'
 import { OUR_HEADER, PROTOCOL_HEADER_BYTES, spokenBy } from './codec/protocol-header.ts'
@@ -22,7 +24,7 @@ export interface AmqpConnectionOptions {
 }
 
 /** Why it is not read, besides what the session says. */
-const Paused = { slow: 256, memory: 512 } as const
+const Paused = { slow: 256, memory: 512, leaving: 1_024 } as const
 
 export class AmqpConnection implements Transport, Taker {
   readonly id: string
@@ -204,6 +206,24 @@ export class AmqpConnection implements Transport, Taker {
     if ((this.#held & cause) !== 0) return
     this.hold(cause, true)
     this.#options.services.clock.after(ms, () => this.hold(cause, false))
+  }
+
+  /** Closes when the client has its confirms, and the answers to its commits. */
+  sendAway(error: AmqpError): Promise<void> {
+    const { session } = this
+    this.hold(Paused.leaving, true)
+    return afterAnswers(this.#options.services.clock, {
+      isOwing: () => session.owesAnswers,
+      close: () => {
+        session.force(error)
+        this.hold(Paused.leaving, false)
+      },
+    })
+  }
+
+  /** It has been told to go, or is about to be. */
+  get isLeaving(): boolean {
+    return this.session.state === 'closing' || (this.#held & Paused.leaving) !== 0
   }
 
   agreed(frameBytesMax: number, heartbeatSeconds: number): void {

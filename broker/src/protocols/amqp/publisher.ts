@@ -104,6 +104,10 @@ export class Publisher {
     return this.#transaction !== undefined
   }
 
+  get owesConfirms(): boolean {
+    return this.#confirms !== undefined && this.#underWay > 0
+  }
+
   /** From now on every message is confirmed. */
   confirm(): void {
     if (this.isTransactional) throw preconditionFailed('cannot switch from tx to confirm mode')

@@ -247,7 +247,8 @@ export class AmqpServer implements ProtocolServer {
     this.#checks?.cancel()
     await Promise.all([this.#management?.stop(), this.#shovels?.stop()])
     const stopped = this.#listeners.splice(0).map((listener) => listener.stop())
-    this.disconnectAll("broker forced connection closure with reason 'shutdown'")
+    const error = forced("broker forced connection closure with reason 'shutdown'")
+    await Promise.all([...this.#connections].map((connection) => connection.sendAway(error)))
     const told = Promise.all([...this.#ending])
     const enough = new Promise<void>((resolve) => this.#options.clock.after(STOP_MS, resolve))
     await Promise.race([told, enough])
@@ -256,7 +257,7 @@ export class AmqpServer implements ProtocolServer {
   }
 
   disconnectAll(reason: string): void {
-    for (const connection of [...this.#connections]) this.#force(connection, reason)
+    for (const { session } of [...this.#connections]) session.force(forced(reason))
   }
 
   /** Clients come again by themselves; there is no word for where to. */
@@ -265,16 +266,11 @@ export class AmqpServer implements ProtocolServer {
     let moved = 0
     for (const connection of [...this.#connections]) {
       if (moved === count) break
-      if (connection.session.state === 'closing') continue
-      this.#force(connection, 'the client is moved to another broker')
+      if (connection.isLeaving) continue
+      void connection.sendAway(forced('the client is moved to another broker'))
       moved++
     }
     return moved
-  }
-
-  #force({ session }: AmqpConnection, reason: string): void {
-    if (session.state === 'running') session.close(forced(reason))
-    else if (session.state !== 'closing') session.finish()
   }
 
   counters(): ProtocolCounters {
@@ -301,7 +297,7 @@ export class AmqpServer implements ProtocolServer {
   kick(clientId: string): boolean {
     for (const connection of this.#connections) {
       if (connection.id !== clientId) continue
-      this.#force(connection, 'ended by an operator')
+      connection.session.force(forced('ended by an operator'))
       return true
     }
     return false

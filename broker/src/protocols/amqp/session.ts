@@ -230,6 +230,12 @@ export class AmqpSession {
     this.services.clock.after(CLOSING_MS, () => this.finish())
   }
 
+  /** A client that is not in yet is told nothing. */
+  force(error: AmqpError): void {
+    if (this.state === 'running') this.close(error)
+    else if (this.state !== 'closing') this.finish()
+  }
+
   /** The last thing that happens, but for what the socket has to write. */
   finish(): void {
     if (this.state === 'closed') return
@@ -290,6 +296,10 @@ export class AmqpSession {
     if (this.#owedBytes < OWED_BYTES_MAX / 2 && this.#owedMessages < OWED_MESSAGES_MAX / 2) {
       this.#hold(Held.owed, false)
     }
+  }
+
+  get owesAnswers(): boolean {
+    return [...this.#channels.values()].some((channel) => channel.owesAnswers)
   }
 
   /** So many bytes more, or less, wait behind a request of their channel. */

@@ -2,20 +2,14 @@
 import type { Duplex } from 'node:stream'
 import { BareSocket, type Taker } from '@robust/proto/node-internals'
 import type { Arrival } from '../shared/hand-over.ts'
+import { afterAnswers } from '../shared/last-answers.ts'
 import { Outbox } from '../shared/outbox.ts'
 import type { ConnectedClient } from '../shared/protocol-server.ts'
 import { FrameReader } from './codec/frame-reader.ts'
 import { Endpoint, type Transport } from './endpoint.ts'
 import type { Amqp10Error } from './errors.ts'
 import { ClientIdentity } from './identity.ts'
-import {
-  ANSWERS_MS,
-  FRAME_BYTES_MAX,
-  HANDSHAKE_MS,
-  IDLE_MS,
-  LINGER_MS,
-  MEMORY_WAIT_MS,
-} from './limits.ts'
+import { FRAME_BYTES_MAX, HANDSHAKE_MS, IDLE_MS, LINGER_MS, MEMORY_WAIT_MS } from './limits.ts'
 import type { Amqp10Services } from './services.ts'
 
 export interface ConnectionOptions {
@@ -29,7 +23,6 @@ const EMPTY_FRAME = Buffer.of(0, 0, 0, 8, 2, 0, 0, 0)
 
 /** Why it is not read. */
 const Paused = { answer: 1, slow: 2, memory: 4, leaving: 8 } as const
-const ANSWER_LOOK_MS = 5
 
 export class Amqp10Connection implements Transport, Taker {
   readonly id: string
@@ -159,15 +152,16 @@ export class Amqp10Connection implements Transport, Taker {
    * Closes when the client has heard what became of its messages and commits. Qpid JMS would send the former again, and
    * says that the latter were rolled back.
    */
-  async sendAway(error: Amqp10Error): Promise<void> {
-    const { clock } = this.#options.services
-    const endMs = clock.nowMs() + ANSWERS_MS
+  sendAway(error: Amqp10Error): Promise<void> {
+    const { endpoint } = this
     this.#hold(Paused.leaving, true)
-    while (this.endpoint.state === 'open' && this.endpoint.owesAnswers && clock.nowMs() < endMs) {
-      await new Promise<void>((resolve) => clock.after(ANSWER_LOOK_MS, resolve))
-    }
-    this.endpoint.close(error)
-    this.#hold(Paused.leaving, false)
+    return afterAnswers(this.#options.services.clock, {
+      isOwing: () => endpoint.state === 'open' && endpoint.owesAnswers,
+      close: () => {
+        endpoint.close(error)
+        this.#hold(Paused.leaving, false)
+      },
+    })
   }
 
   /** It has been told to go, or is about to be. */

@@ -13,8 +13,6 @@ export const MESSAGE_BYTES_MAX = 16_777_216
 
 /** From the first byte to open, ms. */
 export const HANDSHAKE_MS = 10_000
-/** A client that is moved, or whose broker stops, gets the answers to its messages and commits for so long, ms. */
-export const ANSWERS_MS = 2_000
 /** A client that is told to go has this long to say that it heard it, ms. */
 export const CLOSING_MS = 5_000
 /** After our last frame the client has this long to read it, ms. */

@@ -108,6 +108,10 @@ export class Connected {
     return this.#inbound?.messages ?? 0
   }
 
+  get owesAnswers(): boolean {
+    return this.#inbound?.owesAnswers === true
+  }
+
   get counts(): { messagesIn: number; messagesOut: number; dropped: number } {
     const { messages: messagesOut = 0, dropped = 0 } = this.#outbound ?? {}
     return { messagesIn: this.published, messagesOut, dropped }

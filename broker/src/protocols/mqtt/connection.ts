@@ -2,13 +2,14 @@
 import type { Duplex } from 'node:stream'
 import { BareSocket, type Taker } from '@robust/proto/node-internals'
 import type { Timer } from '../../core/ports/clock.ts'
+import { afterAnswers } from '../shared/last-answers.ts'
 import { Outbox } from '../shared/outbox.ts'
 import { MqttError } from './codec/mqtt-error.ts'
 import { PacketReader } from './codec/packet-reader.ts'
 import { CONNECT_TIMEOUT_MS, LINGER_MS } from './limits.ts'
 import type { MqttPeer } from './listeners.ts'
 import { ReasonCode } from './packets.ts'
-import { MqttSession, type SessionServices, type Transport } from './session.ts'
+import { type CloseOptions, MqttSession, type SessionServices, type Transport } from './session.ts'
 
 /** Services that the connections of a server share. */
 export interface ConnectionOptions {
@@ -22,7 +23,7 @@ export interface ConnectionOptions {
 const HTTP_GET = 0x47
 
 /** Reasons not to read a client. */
-const Held = { protocol: 1, rate: 2, order: 4 } as const
+const Held = { protocol: 1, rate: 2, order: 4, leaving: 8 } as const
 
 const CONNECTION = Symbol('connection')
 const ENDS = ['error', 'close', 'end'] as const
@@ -165,6 +166,20 @@ export class MqttConnection implements Transport, Taker {
       this.#atRestAfter = session.connected?.isAtRest === true ? outbox.bytesWritten : -1
     }
     this.#checkKeepAlive(nowMs)
+  }
+
+  /** Closes when the client's messages are acknowledged. */
+  sendAway(options: CloseOptions): Promise<void> {
+    const { session } = this
+    this.#hold(Held.leaving, true)
+    return afterAnswers(this.#options.services.clock, {
+      isOwing: () => session.connected?.owesAnswers === true,
+      close: () => session.close(options),
+    })
+  }
+
+  get isLeaving(): boolean {
+    return (this.#held & Held.leaving) !== 0
   }
 
   close(isGone: boolean): void {

@@ -222,6 +222,10 @@ export class Inbound implements PublishConfirm {
     return this.#from.version === 5 && !this.#isBroker
   }
 
+  get owesAnswers(): boolean {
+    return this.#owed.length > 0
+  }
+
   get source(): AttachedSession['source'] {
     return this.#session.source
   }

@@ -1,6 +1,8 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
+import type { PublishConfirm } from '../../core/message.ts'
 import { MqttBench } from '../../testing/mqtt-bench.ts'
 import { eventually } from '../../testing/virtual-clock.ts'
+import type { ClientMove } from '../shared/protocol-server.ts'
 import { ReasonCode } from './packets.ts'
 
 let bench: MqttBench
@@ -212,3 +214,29 @@ describe('a client that does not read', () => {
     }
   })
 })
+
+test.each(['is moved', 'loses a broker that stops'])(
+  'a client that %s gets its acknowledgements first',
+  async (how) => {
+    const own = await MqttBench.start()
+    const [server] = own.servers
+    const [node] = own.cluster.nodes.values()
+    if (server === undefined || node === undefined) throw new Error('it has one broker')
+    const client = await own.connected()
+    const owed: (PublishConfirm | undefined)[] = []
+    vi.spyOn(node.messaging, 'publish').mockImplementation(({ address }, receipt) => {
+      if (address === 'slow') owed.push(receipt)
+      return address !== 'slow'
+    })
+    client.publish('slow', 'x', { qos: 1, messageId: 1 })
+    await expect.poll(() => owed.length).toBe(1)
+    const move: ClientMove = { servers: [], serversBy: () => [], closeOthers: true, everyone: true }
+    const stopped = how === 'is moved' ? server.moveClients(1, move) : server.stop()
+    expect(server.moveClients(1, move)).toBe(0)
+    owed[0]?.settle('accepted')
+    await own.advance(100)
+    await client.next('puback')
+    await client.next('disconnect')
+    await Promise.all([stopped, own.stop()])
+  },
+)

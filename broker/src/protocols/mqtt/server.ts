@@ -206,7 +206,9 @@ export class MqttServer implements ProtocolServer {
   async stop(): Promise<void> {
     this.#checks?.cancel()
     const stopped = this.#listeners.stop()
-    this.disconnectAll('the broker is shutting down')
+    const reasonCode = ReasonCode.serverShuttingDown
+    const how = { reasonCode, reason: 'the broker is shutting down', publishWill: true }
+    await Promise.all([...this.#connections].map((connection) => connection.sendAway(how)))
     const told = Promise.all([...this.#detaching])
     // Owners that do not answer learn it from this broker's leave.
     const enough = new Promise<void>((resolve) =>
@@ -239,12 +241,13 @@ export class MqttServer implements ProtocolServer {
       const servers = known.get(peer.listenerName) ?? serversBy(peer.listenerName)
       known.set(peer.listenerName, servers)
       const canBeTold = session.version === 5 && servers.length > 0
-      if (session.state !== 'connected' || !(canBeTold || closeOthers)) continue
+      if (session.state !== 'connected' || connection.isLeaving) continue
+      if (!(canBeTold || closeOthers)) continue
       const server = servers[this.#turn++ % servers.length]
       const reasonCode = server === undefined ? ReasonCode.serverBusy : ReasonCode.useAnotherServer
       const reason = 'the client is moved to another broker'
       const to = server === undefined ? {} : { server }
-      session.close({ reasonCode, reason, publishWill: true, ...to })
+      void connection.sendAway({ reasonCode, reason, publishWill: true, ...to })
       moved++
     }
     return moved
