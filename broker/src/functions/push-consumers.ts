@@ -27,8 +27,8 @@ export interface PushConsumersOptions {
   readonly push: (to: ConsumerAddress, message: Received) => void
   readonly isMember: (node: string, nodeEpoch: number) => boolean
   readonly clock: Clock
-  /** So many consumers are there now, those that are hidden not counted. */
-  readonly onCount: (count: number) => void
+  /** So many consumers are there now, those that are hidden not counted. `isLost`: one has ended without being cancelled. */
+  readonly onCount: (count: number, isLost: boolean) => void
 }
 
 interface Known {
@@ -190,7 +190,7 @@ export class PushConsumers {
     if (!known.isCounted) return
     known.isCounted = false
     this.#count--
-    this.#options.onCount(this.#count)
+    this.#options.onCount(this.#count, known.state === 'closed')
     // Another one may have waited for its place.
     const { queue } = this.#options
     if (queue.store.policy.singleConsumer) queue.wake()
@@ -307,7 +307,7 @@ export class PushConsumers {
     }
     if (!known.isCounted) return
     this.#count++
-    this.#options.onCount(this.#count)
+    this.#options.onCount(this.#count, false)
   }
 
   /** Why it may not consume. */

@@ -442,7 +442,7 @@ export class QueueShard implements HostedQueues {
       push,
       isMember,
       clock,
-      onCount: (count) => this.#temporary.consumed(name, count),
+      onCount: (count, isLost) => this.#temporary.consumed(name, count, isLost),
     })
     consumers.restore()
     this.#opened.set(name, queue)

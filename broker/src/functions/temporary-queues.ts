@@ -41,6 +41,8 @@ interface Temporary {
   consumers: number
   /** Monotonic, ms. */
   usedAtMs: number
+  /** Consumers that are not counted may come again until then. Monotonic, ms. */
+  awaitsUntilMs: number
 }
 
 interface Stored {
@@ -50,7 +52,7 @@ interface Stored {
 }
 
 const PREFIX = 'temporary-queue/'
-/** After the shard has moved: consumers that were there come again within this time, or have gone meanwhile. */
+/** Consumers come again within this time after the shard has moved or they lost their broker, or they have gone. */
 const REATTACH_MS = 30_000
 
 export class TemporaryQueues {
@@ -140,16 +142,21 @@ export class TemporaryQueues {
     if (known !== undefined) known.usedAtMs = this.#options.clock.nowMs()
   }
 
-  /** So many consumers are there now. */
-  consumed(key: string, consumers: number): void {
+  /** So many consumers are there now. `isLost`: one has ended without being cancelled. */
+  consumed(key: string, consumers: number, isLost: boolean): void {
     const known = this.#queues.get(key)
     if (known === undefined) return
     known.consumers = consumers
     known.usedAtMs = this.#options.clock.nowMs()
-    const { untilUnused = false } = known.queue.lifetime ?? {}
+    const { untilUnused = false, awaitsLost = false } = known.queue.lifetime ?? {}
     if (!untilUnused) return
+    if (isLost && awaitsLost) {
+      known.awaitsUntilMs = known.usedAtMs + REATTACH_MS
+      this.#idle.add(key)
+    }
     if (consumers === 0) {
-      if (known.wasConsumed) this.#remove(key)
+      // Otherwise `care` removes it, unless a consumer comes.
+      if (known.wasConsumed && known.usedAtMs >= known.awaitsUntilMs) this.#remove(key)
       return
     }
     if (known.wasConsumed) return
@@ -186,7 +193,9 @@ export class TemporaryQueues {
     const { clock } = this.#options
     const queue = announcedQueue(announced)
     const usedAtMs = clock.nowMs()
-    const known = { announced, queue, isNew, wasConsumed, consumers: 0, usedAtMs }
+    // The consumers of the owner before come one by one, and the first may go before the second is here.
+    const awaitsUntilMs = usedAtMs + (wasConsumed ? REATTACH_MS : 0)
+    const known = { announced, queue, isNew, wasConsumed, consumers: 0, usedAtMs, awaitsUntilMs }
     this.#queues.set(announced.queue, known)
     this.#newestId = Math.max(this.#newestId, announced.id)
     if (wasConsumed || queue.lifetime?.idleMs !== undefined) this.#idle.add(announced.queue)

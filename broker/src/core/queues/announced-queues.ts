@@ -32,13 +32,13 @@ export type Defined = Pick<
 
 export function definitionText(queue: Defined): string {
   const { version, policy, bindings, dialects, routes = [] } = queue
-  const { exclusiveTo, untilUnused = false, idleMs } = queue.lifetime ?? {}
+  const { exclusiveTo, untilUnused = false, awaitsLost, idleMs } = queue.lifetime ?? {}
   const unusual = Object.entries(policy).filter(
     ([name, value]) => DEFAULT_QUEUE_POLICY[name as keyof QueuePolicy] !== value,
   )
   const definition: Definition = {
     version,
-    lifetime: { exclusiveTo, untilUnused, idleMs },
+    lifetime: { exclusiveTo, untilUnused, idleMs, ...(awaitsLost && { awaitsLost }) },
     ...(unusual.length > 0 && { policy: Object.fromEntries(unusual) }),
     ...(bindings.length > 0 && { bindings }),
     ...(Object.keys(dialects).length > 0 && { dialects }),
@@ -49,7 +49,7 @@ export function definitionText(queue: Defined): string {
 
 export function announcedQueue({ queue, id, definition }: AnnouncedQueue): KnownQueue {
   const defined = JSON.parse(definition) as Definition
-  const { exclusiveTo, untilUnused, idleMs } = defined.lifetime
+  const { exclusiveTo, untilUnused, awaitsLost, idleMs } = defined.lifetime
   return {
     tenant: tenantOf(queue),
     name: queueNameOf(queue),
@@ -58,7 +58,7 @@ export function announcedQueue({ queue, id, definition }: AnnouncedQueue): Known
     policy: policyOf(defined.policy),
     bindings: defined.bindings ?? [],
     dialects: defined.dialects ?? {},
-    lifetime: { exclusiveTo, untilUnused, idleMs },
+    lifetime: { exclusiveTo, untilUnused, idleMs, ...(awaitsLost && { awaitsLost }) },
     routes: defined.routes ?? [],
   }
 }

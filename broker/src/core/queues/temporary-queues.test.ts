@@ -122,6 +122,54 @@ describe.each(['a', 'b'])('a queue with a lifetime at %s', (owner) => {
     expect(isThere(name)).toBe(false)
   })
 
+  test('waits at its next owner for a consumer that comes after another has gone', async () => {
+    const name = nameAt(owner)
+    const shard = shardOfQueue(name)
+    await a.queues.client.create(name, { lifetime: UNUSED })
+    const staying = await ConsumerProbe.open(a, { queue: name, credit: 1 })
+    const leaving = await ConsumerProbe.open(b, { queue: name })
+    await cluster.cut('a', 'b')
+    await cluster.handOver(shard, 'b')
+    await leaving.consumer.cancel()
+    await cluster.cut('a', 'b', false)
+    await sendTo(b, name, '1')
+    await cluster.clock.advance(60_000)
+    expect([staying.end, staying.values]).toEqual([undefined, ['1']])
+  })
+
+  test.each(['closed', 'killed'])('may wait a while for a consumer that was %s', async (how) => {
+    const name = nameAt(owner)
+    const c = cluster.join('c')
+    await a.queues.client.create(name, { lifetime: { ...UNUSED, awaitsLost: true } })
+    const lost = await ConsumerProbe.open(c, { queue: name })
+    const other = await ConsumerProbe.open(b, { queue: name })
+    if (how === 'closed') lost.consumer.close()
+    else await cluster.kill('c')
+    await settle()
+    await other.consumer.cancel()
+    await sendTo(a, name, '1')
+    await cluster.clock.advance(25_000)
+    const again = await ConsumerProbe.open(b, { queue: name, credit: 1 })
+    await settle()
+    expect(again.values).toEqual(['1'])
+    again.consumer.close()
+    await cluster.clock.advance(32_000)
+    expect(isThere(name)).toBe(false)
+  })
+
+  test.each([
+    ['cancelled', { awaitsLost: true }],
+    ['closed', {}],
+  ])('goes at once when its consumer is %s, with %o', async (how, more) => {
+    const name = nameAt(owner)
+    await a.queues.client.create(name, { lifetime: { ...UNUSED, ...more } })
+    const { consumer } = await ConsumerProbe.open(b, { queue: name })
+    if (how === 'cancelled') await consumer.cancel()
+    consumer.close()
+    await settle()
+    expect(isThere(name)).toBe(false)
+  })
+
   test('goes with the broker of its connection', async () => {
     const name = nameAt(owner)
     const c = cluster.join('c')

@@ -1,6 +1,7 @@
 // Links of a client, frame by frame: what they lead to, their credit, and how they end.
 
 import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { BrokerError } from '../../core/errors.ts'
 import { headerOf } from '../../core/queues/headers.ts'
 import {
   Amqp10Bench,
@@ -286,6 +287,26 @@ describe('a link', () => {
     const { policy } = bench.broker.queues.get('test.r0') ?? {}
     expect(policy).toMatchObject({ deliveriesMax: 10, deadLetterQueue: 'DLQ' })
     expect(bench.broker.queues.get('DLQ')).toBeDefined()
+  })
+
+  test('begins a shared subscription anew that goes while it is attached, and is waited for', async () => {
+    const name = 'test.r0:shared-volatile'
+    vi.spyOn(bench.broker.consuming, 'consume').mockImplementationOnce(async () => {
+      await bench.broker.queues.delete(name)
+      throw new BrokerError('NOT_FOUND', 'the queue was deleted')
+    })
+    const client = await bench.client()
+    const source = {
+      name: 'source',
+      ...address('news'),
+      capabilities: ['topic', 'shared'],
+    } as const
+    client.send({ name: 'attach', linkName: 'r0', handle: 0, role: true, source })
+    await settle()
+    await bench.clock.advance(100)
+    expect(client.take('detach')).toEqual([])
+    expect(bench.broker.queue(name)?.visible).toHaveLength(1)
+    expect(bench.broker.queues.get(name)?.lifetime?.awaitsLost).toBe(true)
   })
 
   test.each([

@@ -2,6 +2,7 @@
  * A link on which the client receives: a consumer of a queue, or a browser. Messages come within the credit that the client
  * gives. [AMQP 1.0 section 2.6.7]
  */
+import { BrokerError } from '../../core/errors.ts'
 import type { QueueConsumer } from '../../core/queues/consuming.ts'
 import type { Received } from '../../core/queues/queue-requests.ts'
 import { addressOf } from './addresses.ts'
@@ -14,11 +15,13 @@ import { annotatedOutcome, isAnnotating, outcomeOf } from './outcomes.ts'
 import { type Composite, type CompositeOf, SndSettleMode } from './packets.ts'
 import { keptMsOf, resumeDeliveries, unsettledOf } from './resume.ts'
 import type { DeliveringLink } from './session.ts'
-import { endSource, type ResolvedSource, resolveSource } from './sources.ts'
+import { endSource, endsUnused, type ResolvedSource, resolveSource } from './sources.ts'
 import { stealFromOthers } from './stealing.ts'
 
 const RELEASED: Composite = { name: 'released' }
 const FAILED: Composite = { name: 'modified', deliveryFailed: true }
+const OPEN_TRIES_MAX = 10
+const OPEN_AGAIN_MS = 10
 
 export class SendingLink extends Link implements DeliveringLink {
   #resolved: ResolvedSource | undefined
@@ -49,6 +52,21 @@ export class SendingLink extends Link implements DeliveringLink {
   }
 
   protected async open(): Promise<Omit<CompositeOf<'attach'>, 'name'>> {
+    const { clock } = this.session.endpoint.services
+    for (let tries = 1; ; tries++) {
+      try {
+        return await this.#open()
+      } catch (error) {
+        // The last consumer of a subscription has taken it along meanwhile: this one begins it anew.
+        const isMissed = error instanceof BrokerError && error.code === 'NOT_FOUND'
+        if (!isMissed || !endsUnused(this.attach) || tries === OPEN_TRIES_MAX) throw error
+      }
+      // This broker may not have heard of its end yet.
+      await new Promise<void>((resolve) => clock.after(tries * OPEN_AGAIN_MS, resolve))
+    }
+  }
+
+  async #open(): Promise<Omit<CompositeOf<'attach'>, 'name'>> {
     const { endpoint } = this.session
     const resolved = await resolveSource(endpoint, this.attach)
     this.#resolved = resolved

@@ -176,7 +176,13 @@ async function subscription(endpoint: Endpoint, wanted: Wanted): Promise<Resolve
   }
   const how = { isShared, isGlobal, isDurable }
   const queue = subscriptionNameOf(endpoint, attach.linkName ?? '', how)
-  const lifetime = { exclusiveTo: undefined, untilUnused: true, idleMs: undefined }
+  // All its consumers may be between two brokers at once, which `failover:` hides from their programs.
+  const lifetime = {
+    exclusiveTo: undefined,
+    untilUnused: true,
+    awaitsLost: true,
+    idleMs: undefined,
+  }
   const client = isGlobal ? '' : endpoint.containerId
   await keep(endpoint, {
     queue,
@@ -186,6 +192,12 @@ async function subscription(endpoint: Endpoint, wanted: Wanted): Promise<Resolve
     lifetime: isDurable ? undefined : lifetime,
   })
   return { ...what, queue, ends: isDurable ? 'when-closed' : 'never' }
+}
+
+/** The link is one of a subscription that is shared and not durable. */
+export function endsUnused({ source }: CompositeOf<'attach'>): boolean {
+  if (source?.name !== 'source' || (source.durable ?? DURABLE.none) > DURABLE.none) return false
+  return source.capabilities?.includes('shared') === true
 }
 
 /** Messages of the connection's own are not wanted. [Jakarta Messaging 3.1 section 8.3.1] */
