@@ -90,6 +90,8 @@ export class Endpoint implements FrameTaker {
   tenant = ''
   messagesIn = 0
   messagesOut = 0
+  /** Memory of the messages whose last frame has not come. */
+  begunBytes = 0
   readonly #listenerName: string
   readonly #sessions = new Map<number, Session>()
   /** Queues that end with the connection. */

@@ -142,6 +142,32 @@ describe('a link', () => {
     expect(client.take('transfer').map(({ payload }) => payload)).toEqual([message])
   })
 
+  test('rejects a message without bytes', async () => {
+    const client = await bench.client()
+    await client.sender(0, 'q')
+    transfer(client, 0, Buffer.alloc(0))
+    await settle()
+    const error = { condition: 'amqp:decode-error' }
+    expect(client.take('disposition')).toMatchObject([{ state: { name: 'rejected', error } }])
+    expect(bench.broker.queue('q')?.ready).toEqual([])
+  })
+
+  test('is ended when its connection has begun too much, and others go on', async () => {
+    const client = await bench.client()
+    const part = Buffer.alloc(120_000)
+    const begin = async (handle: number) => {
+      await client.sender(handle, 'q')
+      for (let i = 0; i < 125; i++) transfer(client, handle, part, { handle, more: true })
+      await settle()
+    }
+    for (const handle of [0, 1, 2, 3, 4]) await begin(handle)
+    const error = { condition: 'amqp:resource-limit-exceeded' }
+    expect(client.take('detach')).toMatchObject([{ handle: 4, error }])
+    await client.ask({ name: 'detach', handle: 0, closed: true }, 'detach')
+    await begin(5)
+    expect(client.take('detach')).toEqual([])
+  })
+
   test('settles by two steps where the client wants it [AMQP 1.0 2.6.12]', async () => {
     const client = await bench.client()
     const attach = { handle: 0, linkName: 'out', role: Role.sender, rcvSettleMode: 1 }

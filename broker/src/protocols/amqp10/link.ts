@@ -138,6 +138,7 @@ export abstract class Link {
     const isOpening = this.#state === 'attaching'
     this.#state = 'gone'
     this.#early = []
+    this.abandon()
     // One that is being opened is ended when it is open.
     return isOpening ? undefined : this.ended(how)
   }
@@ -157,6 +158,9 @@ export abstract class Link {
   transfer(_transfer: CompositeOf<'transfer'>, _reader: ByteReader): void {
     throw new Amqp10Error('amqp:not-allowed', 'a receiver sends no messages')
   }
+
+  /** Forgets a message that is not whole. */
+  protected abandon(): void {}
 
   /** Resolves when what the client has sent is on its way; undefined: it is. */
   get turn(): Promise<void> | undefined {

@@ -6,7 +6,7 @@ import type { PublishConfirm, PublishOutcome } from '../../core/message.ts'
 import type { ByteReader } from '../shared/byte-reader.ts'
 import { REPLIES } from './addresses.ts'
 import { Amqp10Error, asAmqp10Error } from './errors.ts'
-import { CREDIT, MESSAGE_BYTES_MAX } from './limits.ts'
+import { BEGUN_BYTES_MAX, CREDIT, MESSAGE_BYTES_MAX } from './limits.ts'
 import { type End, Link } from './link.ts'
 import { PublishedMessage, SentMessage } from './mapping.ts'
 import { type Composite, type CompositeOf, RcvSettleMode } from './packets.ts'
@@ -24,6 +24,8 @@ import {
 const ACCEPTED: Composite = { name: 'accepted' }
 const RELEASED: Composite = { name: 'released' }
 const NO_BYTES = Buffer.alloc(0)
+/** A part of a message takes about so much memory beside its bytes. */
+const PART_BYTES = 128
 
 /** One message on its way to where it is kept. */
 interface UnderWay {
@@ -117,7 +119,7 @@ export abstract class TakingLink extends Link {
     }
     if (transfer.more === true) {
       this.#first = first
-      this.#parts.push(part)
+      this.#keep(part)
       return
     }
     const message = this.#parts.length === 0 ? part : Buffer.concat([...this.#parts, part])
@@ -131,8 +133,25 @@ export abstract class TakingLink extends Link {
     })
   }
 
+  /** Each link may be in the middle of a message, and a frame without bytes takes memory, too. */
+  #keep(part: Buffer): void {
+    const { endpoint } = this.session
+    this.#parts.push(part)
+    endpoint.begunBytes += part.length + PART_BYTES
+    if (endpoint.begunBytes <= BEGUN_BYTES_MAX) return
+    const text = `messages that are not whole take more than ${BEGUN_BYTES_MAX} bytes`
+    this.detach(new Amqp10Error('amqp:resource-limit-exceeded', text))
+  }
+
+  protected override abandon(): void {
+    this.#clear()
+  }
+
   #clear(): void {
-    if (this.#parts.length > 0) this.#parts = []
+    if (this.#parts.length > 0) {
+      for (const { length } of this.#parts) this.session.endpoint.begunBytes -= length + PART_BYTES
+      this.#parts = []
+    }
     this.#partBytes = 0
     this.#first = undefined
   }
@@ -198,6 +217,9 @@ export class ReceivingLink extends TakingLink {
   #publish(underWay: UnderWay, message: Buffer): Promise<void> | undefined {
     try {
       const { endpoint } = this.session
+      // Proton cannot read a delivery without bytes, and would meet it again each time.
+      if (message.length === 0)
+        throw new Amqp10Error('amqp:decode-error', 'a message has no section')
       const sent = new SentMessage(message)
       const node = this.#target?.node ?? nodeOf(endpoint, sent)
       const made = makeFor(endpoint, node)
