@@ -22,6 +22,7 @@ import { readPlainTransfer } from './codec/transfer.ts'
 import type { Value } from './codec/values.ts'
 import { holdContainer } from './container-ids.ts'
 import { Amqp10Error, asAmqp10Error } from './errors.ts'
+import { failoverServers } from './failover-servers.ts'
 import type { Answer, ClientIdentity } from './identity.ts'
 import {
   CHANNEL_MAX,
@@ -336,29 +337,10 @@ export class Endpoint implements FrameTaker {
         // RabbitMQ's client for Java does not connect without it.
         ['node', text(this.name.split('/', 1).join())],
         ['cluster_name', text(this.services.clusterName())],
-        ['failover-server-list', this.#servers()],
+        ['failover-server-list', failoverServers(this.services.serversBy(this.#listenerName))],
         ...more,
       ]),
     })
-  }
-
-  /** Clients that lose this broker go on at one of these. */
-  #servers(): Value {
-    const servers = this.services.serversBy(this.#listenerName).map((server): Value => {
-      const at = server.lastIndexOf(':')
-      const host: Value = { type: 'string', value: server.slice(0, at).replaceAll(/[[\]]/g, '') }
-      return {
-        type: 'map',
-        value: [
-          [{ type: 'symbol', value: 'network-host' }, host],
-          [
-            { type: 'symbol', value: 'port' },
-            { type: 'int', value: Number(server.slice(at + 1)) },
-          ],
-        ],
-      }
-    })
-    return { type: 'list', value: servers }
   }
 
   /** A session is over. */
@@ -435,6 +417,11 @@ export class Endpoint implements FrameTaker {
     this.#ownQueues.add(name)
     // The client went while it was made.
     if (this.#ended !== undefined) await this.deleteOwn(name)
+  }
+
+  /** The queue was made for a link of this connection, and the client has not given it up. */
+  hasMade(name: string): boolean {
+    return this.#ownQueues.has(name) && /^amq\.(dyn|sub)-/.test(name)
   }
 
   async deleteOwn(name: string): Promise<void> {

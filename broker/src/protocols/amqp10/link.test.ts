@@ -142,6 +142,19 @@ describe('a link', () => {
     expect(client.take('transfer').map(({ payload }) => payload)).toEqual([message])
   })
 
+  test.each([[{ ...address('news'), capabilities: ['topic'] }], [{ dynamic: true }]])(
+    'whose own queue is taken away ends the connection, so that the client begins anew (%#)',
+    async (source) => {
+      const client = await bench.client()
+      await client.receiver(0, source)
+      for (const { name } of bench.broker.queues.list()) await bench.broker.queues.delete(name)
+      await settle()
+      expect(client.take('detach')).toEqual([])
+      const error = { condition: 'amqp:connection:forced' }
+      expect(client.take('close')).toMatchObject([{ error }])
+    },
+  )
+
   test('rejects a message without bytes', async () => {
     const client = await bench.client()
     await client.sender(0, 'q')

@@ -122,6 +122,12 @@ export class SendingLink extends Link implements DeliveringLink {
 
   #lose(reason: 'deleted' | 'refused'): void {
     this.#consumer = undefined
+    const { endpoint } = this.session
+    if (reason === 'deleted' && endpoint.hasMade(this.#resolved?.queue ?? '')) {
+      // The cluster has given this broker up. Qpid JMS makes everything again after a close, and nothing after a detach.
+      endpoint.close(new Amqp10Error('amqp:connection:forced', 'a temporary queue is gone'))
+      return
+    }
     const text = `queue '${this.#resolved?.queue}' ${reason === 'deleted' ? 'was deleted' : 'has another consumer'}`
     this.detach(
       new Amqp10Error(
