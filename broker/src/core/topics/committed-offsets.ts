@@ -35,9 +35,11 @@ export type ChangeOutcome = CommitOutcome | 'too-large'
 /** One group, while its shard is owned here. */
 export interface OffsetsHome {
   readonly isServed: boolean
+  /** Nothing is changed through this home any more, so the group may be loaded again through another one. */
+  leave(): void
   /** This and the next reject with BrokerError UNAVAILABLE. */
   load(): Promise<readonly CommittedOffset[]>
-  /** The stored state of the group; undefined: none. */
+  /** The stored state of the group, once storage has all that earlier homes have staged; undefined: none. */
   loadState(): Promise<unknown>
   /** Resolves when it is durable. */
   change(change: GroupChange): Promise<ChangeOutcome>
@@ -70,6 +72,8 @@ export interface CommittedOffsetsOptions {
 export class CommittedOffsets {
   readonly #options: CommittedOffsetsOptions
   readonly #tenant: string
+  /** The newest change of each group that is not durable yet. */
+  readonly #staged = new Map<string, Promise<CommitOutcome>>()
 
   constructor(options: CommittedOffsetsOptions) {
     this.#options = options
@@ -86,12 +90,16 @@ export class CommittedOffsets {
     const shard = this.#shardOf(group)
     const hosted = this.#hosted(shard)
     if (hosted === undefined) return undefined
-    const isServed = () => this.#hosted(shard) === hosted
+    let isLeft = false
+    const isServed = () => !isLeft && this.#hosted(shard) === hosted
     const { storage } = this.#options
     const { participant } = hosted.transactions
     return {
       get isServed() {
         return isServed()
+      },
+      leave: () => {
+        isLeft = true
       },
       get revision() {
         return participant.revisionOf(group)
@@ -99,10 +107,13 @@ export class CommittedOffsets {
       verifications: participant.verifications,
       pending: () => participant.pendingOffsets(group).catch(unavailable),
       commitWith: (transaction, offsets) =>
-        isServed() ? participant.keepOffsets(group, transaction, offsets) : Promise.resolve('lost'),
+        isServed()
+          ? this.#note(group, participant.keepOffsets(group, transaction, offsets))
+          : Promise.resolve('lost'),
       load: () =>
         scanned(storage, hosted.shard, committedPrefix(group)).then(valuesOf<CommittedOffset>),
       loadState: async () => {
+        await this.#staged.get(group)
         const found = await storage.get(hosted.shard, stateKey(group)).catch(unavailable)
         return found === undefined ? undefined : decodeJson(found)
       },
@@ -118,9 +129,15 @@ export class CommittedOffsets {
           writer.deleteRange(from, to)
           participant.forgetOffsets(group)
         })
-        return new Promise((resolve) => writer.onCommit(resolve))
+        return this.#note(group, new Promise((resolve) => writer.onCommit(resolve)))
       },
     }
+  }
+
+  #note(group: string, staged: Promise<CommitOutcome>): Promise<CommitOutcome> {
+    this.#staged.set(group, staged)
+    void staged.then(() => this.#staged.get(group) === staged && this.#staged.delete(group))
+    return staged
   }
 
   /** The stored state of a group, whoever coordinates it. Rejects with BrokerError UNAVAILABLE. */

@@ -78,20 +78,24 @@ export class Coordinator {
 
   /** All that is coordinated here. Rejects with BrokerError UNAVAILABLE. */
   async all(): Promise<readonly (readonly [name: string, group: CoordinatedGroup])[]> {
+    const found: (readonly [string, CoordinatedGroup])[] = []
+    for await (const each of this.#each()) found.push(each)
+    return found
+  }
+
+  /** A group is loaded in its turn: there may be more than stay in memory. */
+  async *#each(): AsyncGenerator<readonly [name: string, group: CoordinatedGroup]> {
     const names = new Set([...this.#groups.keys(), ...(await this.#options.offsets.names())])
-    const found: [string, CoordinatedGroup][] = []
     for (const name of names) {
       const group = await this.find(name)
-      if (group?.isKnown === true) found.push([name, group])
+      if (group?.isKnown === true) yield [name, group]
     }
-    return found
   }
 
   /** With all that it has committed. It must be empty. False: the shard is lost, the outcome unknown. */
   async delete(name: string, group: CoordinatedGroup): Promise<boolean> {
     const isDeleted = await group.delete()
-    const isSame = this.#groups.get(name)?.group === group
-    if (isSame && !group.isKnown) this.#groups.delete(name)
+    this.#dropIfGone(name, group)
     return isDeleted
   }
 
@@ -103,9 +107,9 @@ export class Coordinator {
   /** Removes expired groups. One that cannot be read now is looked at the next time. */
   async expire(): Promise<void> {
     try {
-      for (const [name, group] of await this.all()) {
+      for await (const [name, group] of this.#each()) {
         await group.expire()
-        if (!group.isKnown) this.#groups.delete(name)
+        this.#dropIfGone(name, group)
       }
     } catch (error) {
       if (!(error instanceof BrokerError)) throw error
@@ -115,7 +119,11 @@ export class Coordinator {
   async #load(name: string, home: OffsetsHome): Promise<CoordinatedGroup | undefined> {
     const loaded = home.loadState().then((stored) => {
       // The shard may have gone meanwhile: nobody would end the sessions of its members.
-      if (!home.isServed) return undefined
+      if (!home.isServed) {
+        // The next request loads anew, even if this broker is a member again by then.
+        home.leave()
+        return undefined
+      }
       return new CoordinatedGroup(
         { name, home, memory: this.#memory },
         this.#options,
@@ -133,7 +141,14 @@ export class Coordinator {
     }
   }
 
-  #leave(name: string, { group }: Known): void {
+  #dropIfGone(name: string, group: CoordinatedGroup): void {
+    const known = this.#groups.get(name)
+    if (known?.group === group && !group.isKnown) this.#leave(name, known)
+  }
+
+  /** Requests that still hold this copy change nothing: the next copy would not know of it. */
+  #leave(name: string, { home, group }: Known): void {
+    home.leave()
     group?.group.close(ERROR.NOT_COORDINATOR)
     this.#groups.delete(name)
   }

@@ -11,6 +11,9 @@ import {
   TXN_OFFSET_COMMIT,
 } from '../codec/transaction-apis.ts'
 import { ERROR } from '../errors.ts'
+import { GROUPS_MAX } from '../limits.ts'
+
+vi.mock('../limits.ts', async (original) => ({ ...(await original()), GROUPS_MAX: 8 }))
 
 const NO_MEMBER = { groupId: 'g', generationId: -1, memberId: '', groupInstanceId: null }
 const SLOW_MS = 100
@@ -133,4 +136,44 @@ test('an offset that is on its way to storage does not expire with the one befor
   void bench.services.coordinator.expire()
   for (let step = 0; step < 4; step++) await bench.logs.clock.advance(SLOW_MS)
   expect(await stable()).toEqual([2, -1])
+})
+
+/** Other groups fill the memory of the coordinator. */
+async function crowd(): Promise<void> {
+  for (let at = 0; at < GROUPS_MAX; at++) await bench.services.coordinator.find(`other-${at}`)
+}
+
+test('an offset that is on its way to storage is not forgotten with its group', async () => {
+  await commit(0, 1)
+  slowCommits('write')
+  await commit(0, 2)
+  await crowd()
+  reader.send(OFFSET_FETCH, 7, STABLE)
+  for (let step = 0; step < 4; step++) await bench.logs.clock.advance(SLOW_MS)
+  expect(await stable()).toEqual([2, -1])
+})
+
+test('a group that was forgotten writes nothing behind the back of its next copy', async () => {
+  await commit(0, 1)
+  const first = (await bench.services.coordinator.find('g')) ?? expect.unreachable()
+  await crowd()
+  await commit(0, 2)
+  const deleted = first.delete()
+  await bench.logs.commit()
+  expect(await deleted).toBe(false)
+  await crowd()
+  expect(await stable()).toEqual([2, -1])
+})
+
+test('groups expire, however many more there are than stay in memory', async () => {
+  bench.offsetsRetentionMs = 1_000
+  for (let at = 0; at < 2 * GROUPS_MAX; at++) {
+    const group = { ...NO_MEMBER, groupId: `g${at}` }
+    await writer.ask(OFFSET_COMMIT, 8, { ...group, retentionTimeMs: -1, topics: topicsWith(0, 1) })
+  }
+  const { coordinator } = bench.services
+  expect(await coordinator.all()).toHaveLength(2 * GROUPS_MAX)
+  await bench.logs.clock.advance(1_001)
+  await coordinator.expire()
+  expect(await coordinator.all()).toEqual([])
 })
