@@ -84,3 +84,6 @@ export const UNKEPT_BYTES_MAX = 32 * 1024 * 1024
  * must never reach a shard, since its owner could do nothing but try again for ever.
  */
 export const MESSAGE_BYTES_MAX = 48 * 1024 * 1024
+
+/** Partitions of groups that share them, in memory. Beyond this many, those that nobody uses are forgotten. */
+export const SHARES_KEPT_MAX = 10_000

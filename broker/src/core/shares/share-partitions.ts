@@ -12,6 +12,7 @@ import {
 } from '@robust/storage-adapters'
 import { BrokerError } from '../errors.ts'
 import type { HostedShard, HostedShards } from '../hosted-shard.ts'
+import { SHARES_KEPT_MAX } from '../limits.ts'
 import { shareKey } from '../logs/log-keys.ts'
 import type { PartitionLog } from '../logs/partition-log.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
@@ -123,6 +124,8 @@ export class SharePartition {
   #saved: Promise<boolean> | undefined
   #writes = 0
   #isDropped = false
+  /** When it was opened last, by the clock. */
+  openedAtMs: number
   #timer: Timer | undefined
 
   constructor(
@@ -137,6 +140,7 @@ export class SharePartition {
     this.#isAlive = isAlive
     this.deliveries = deliveries
     this.origin = origin
+    this.openedAtMs = clock.nowMs()
     this.#letGo()
     this.#watch()
   }
@@ -152,9 +156,9 @@ export class SharePartition {
     this.#tell()
   }
 
-  /** Nothing is under way, and what is stored is up to date. */
+  /** Nothing is under way, nobody waits, and what is stored is up to date. */
   get isIdle(): boolean {
-    return this.#writes === 0 && !this.deliveries.isHeld
+    return this.#writes === 0 && this.#waiting.size === 0 && !this.deliveries.isHeld
   }
 
   /** `tell` runs when records may be given again, until the returned function is called. */
@@ -189,6 +193,7 @@ export class SharePartition {
    * what is in the runs. At least one batch, however large it is.
    */
   async take(member: string, served: PartitionLog, wanted: Wanted): Promise<Taken> {
+    if (this.isLost) return NOTHING
     this.#isOrdered = wanted.isOrdered === true
     if (this.#isOrdered) return this.#takeInOrder(member, served, wanted)
     const { deliveries } = this
@@ -237,6 +242,7 @@ export class SharePartition {
     offsets: readonly number[],
     wanted: Pick<Wanted, 'recordsMax' | 'lockMs' | 'keeper' | 'isOrdered'>,
   ): Promise<readonly AcquiredRun[]> {
+    if (this.isLost) return []
     const { deliveries } = this
     this.#isOrdered = wanted.isOrdered === true
     if (deliveries.expire(this.#clock.nowMs(), this.#isAlive)) this.#freed()
@@ -251,6 +257,7 @@ export class SharePartition {
 
   /** Begins anew at the offset, whatever is done or under way. False: the shard is lost, the outcome unknown. */
   restart(start: number): Promise<boolean> {
+    if (this.isLost) return Promise.resolve(false)
     this.deliveries.restart(start)
     this.#groups = new MessageGroups()
     const saved = this.save()
@@ -375,11 +382,12 @@ export class SharePartition {
   }
 }
 
-/** Beyond this many, partitions without a record under way are forgotten. */
-const PARTITIONS_MAX = 10_000
+/** A request opens all its partitions before it waits for them or takes from them; so long none is forgotten. */
+const OPENED_MS = 5_000
 
 export class SharePartitions {
   readonly #options: SharePartitionsOptions
+  /** In the order in which they were opened last. */
   readonly #opened = new Map<string, Promise<SharePartition | undefined>>()
 
   constructor(options: SharePartitionsOptions) {
@@ -399,9 +407,16 @@ export class SharePartitions {
     if (hosted?.writer.lost !== false || !this.#options.isMember()) return undefined
     const key = shareKey(log, group)
     const before = this.#opened.get(key)
+    if (before !== undefined && this.#opened.size >= SHARES_KEPT_MAX) {
+      this.#opened.delete(key)
+      this.#opened.set(key, before)
+    }
     const known = await before?.catch(() => undefined)
-    if (known?.isLost === false && isOf(known.origin, origin)) return known
-    if (this.#opened.size >= PARTITIONS_MAX) await this.#forget()
+    if (known?.isLost === false && isOf(known.origin, origin)) {
+      known.openedAtMs = this.#options.clock.nowMs()
+      return known
+    }
+    if (this.#opened.size >= SHARES_KEPT_MAX) await this.#forget()
     // Another member has begun to load it meanwhile. Two copies would give out the same records.
     if (this.#opened.get(key) !== before) return this.open(place, origin, beginAt)
     // The copy of an earlier origin would overwrite the key when its locks end.
@@ -486,7 +501,13 @@ export class SharePartitions {
   async #forget(): Promise<void> {
     for (const [key, opened] of this.#opened) {
       const one = await opened.catch(() => undefined)
-      if (one?.isLost === false && !one.isIdle) continue
+      if (this.#opened.get(key) !== opened) continue
+      if (one?.isLost === false) {
+        if (this.#options.clock.nowMs() - one.openedAtMs < OPENED_MS) return
+        if (!one.isIdle) continue
+      }
+      // A request may still hold this copy, and two copies would give out the same records.
+      one?.drop()
       this.#opened.delete(key)
       return
     }

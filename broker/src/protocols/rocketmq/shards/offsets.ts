@@ -38,13 +38,19 @@ type Group = Map<string, CommittedOffset>
 /** Ids of topics, by group. */
 type TopicsRead = ReadonlyMap<string, ReadonlySet<string>>
 
+interface Opened {
+  readonly loaded: Promise<Group>
+  /** Calls that have not ended. */
+  users: number
+}
+
 const PREFIX = 'offset\0'
 const NOTHING = {}
 /** In memory, of one shard. */
-const GROUPS_MAX = 4_096
+export const GROUPS_MAX = 4_096
 
 export class GroupOffsets implements Pick<Answering, keyof OffsetCalls> {
-  readonly #groups = new WeakMap<OwnedShard, Map<string, Promise<Group>>>()
+  readonly #groups = new WeakMap<OwnedShard, Map<string, Opened>>()
   /** The dashboard asks for every topic in every minute, so a shard is listed again only after its keys have changed. */
   readonly #topicsRead = new WeakMap<OwnedShard, Promise<TopicsRead>>()
   readonly #allOwned: () => readonly OwnedShard[]
@@ -53,28 +59,27 @@ export class GroupOffsets implements Pick<Answering, keyof OffsetCalls> {
     this.#allOwned = allOwned
   }
 
-  readonly offsets: Answering['offsets'] = async ({ group }, { at }) => ({
-    offsets: [...(await this.#open(at, group)).values()],
-  })
+  readonly offsets: Answering['offsets'] = ({ group }, { at }) =>
+    this.#use(at, group, async (known) => ({ offsets: [...known.values()] }))
 
-  readonly commit: Answering['commit'] = async ({ group, offsets }, { at }) => {
-    const known = await this.#open(at, group)
-    const before = known.size
-    for (const each of offsets) {
-      const key = `${each.topic}\0${each.partition}`
-      if (known.get(key)?.offset === each.offset) continue
-      known.set(key, each)
-      at.put(`${prefixOf(group)}${key}`, Buffer.from(JSON.stringify(each)))
-    }
-    return known.size === before ? kept(at) : this.#keptWithOtherKeys(at)
-  }
+  readonly commit: Answering['commit'] = ({ group, offsets }, { at }) =>
+    this.#use(at, group, (known) => {
+      const before = known.size
+      for (const each of offsets) {
+        const key = `${each.topic}\0${each.partition}`
+        if (known.get(key)?.offset === each.offset) continue
+        known.set(key, each)
+        at.put(`${prefixOf(group)}${key}`, Buffer.from(JSON.stringify(each)))
+      }
+      return known.size === before ? kept(at) : this.#keptWithOtherKeys(at)
+    })
 
-  readonly forget: Answering['forget'] = async ({ group }, { at }) => {
-    const known = await this.#open(at, group)
-    for (const key of known.keys()) at.put(`${prefixOf(group)}${key}`, undefined)
-    known.clear()
-    return this.#keptWithOtherKeys(at)
-  }
+  readonly forget: Answering['forget'] = ({ group }, { at }) =>
+    this.#use(at, group, (known) => {
+      for (const key of known.keys()) at.put(`${prefixOf(group)}${key}`, undefined)
+      known.clear()
+      return this.#keptWithOtherKeys(at)
+    })
 
   readonly groupsWithOffsets: Answering['groupsWithOffsets'] = async ({ topic }) => {
     const listed = this.#allOwned().map((at) => {
@@ -92,17 +97,29 @@ export class GroupOffsets implements Pick<Answering, keyof OffsetCalls> {
     return kept(at).finally(() => this.#topicsRead.delete(at))
   }
 
-  #open(at: OwnedShard, group: string): Promise<Group> {
-    const groups = this.#groups.get(at) ?? new Map<string, Promise<Group>>()
-    this.#groups.set(at, groups)
-    let opened = groups.get(group)
-    if (opened === undefined) {
-      const [oldest] = groups.keys()
-      if (oldest !== undefined && groups.size >= GROUPS_MAX) groups.delete(oldest)
-      opened = load(at, group)
-      groups.set(group, opened)
-      opened.catch(() => groups.delete(group))
+  /** The group stays in memory until `use` has ended: storage does not show a staged write to a second copy. */
+  async #use<T>(at: OwnedShard, group: string, use: (known: Group) => Promise<T>): Promise<T> {
+    const opened = this.#open(at, group)
+    opened.users++
+    try {
+      return await use(await opened.loaded)
+    } finally {
+      opened.users--
     }
+  }
+
+  #open(at: OwnedShard, group: string): Opened {
+    const groups = this.#groups.get(at) ?? new Map<string, Opened>()
+    this.#groups.set(at, groups)
+    const known = groups.get(group)
+    if (known !== undefined) return known
+    for (const [name, { users }] of groups) {
+      if (groups.size < GROUPS_MAX) break
+      if (users === 0) groups.delete(name)
+    }
+    const opened = { loaded: load(at, group), users: 0 }
+    groups.set(group, opened)
+    opened.loaded.catch(() => groups.delete(group))
     return opened
   }
 }
