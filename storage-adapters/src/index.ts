@@ -18,6 +18,7 @@ export {
   type EncodeOptions,
   encodeCompactedBatch,
   encodeRecordBatch,
+  misnumberedRecords,
   type NewRecord,
   type RecordHeader,
   type StoredRecord,

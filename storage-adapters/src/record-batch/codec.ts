@@ -173,6 +173,30 @@ export function decodeRecords(
   return records
 }
 
+/**
+ * Places of the records whose offsets are not 0, 1, 2 and so on, in a batch that is not compressed. Every batch of a producer
+ * comes by here, so keys, values and headers are not looked at. Throws RecordBatchError MALFORMED: the records are more or
+ * fewer than the batch says.
+ */
+export function misnumberedRecords(batch: Uint8Array): number[] {
+  const bytes = Buffer.isBuffer(batch)
+    ? batch
+    : Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength)
+  const reader = new RecordReader(bytes, batchHeaderBytes)
+  const count = recordCount(batch)
+  const misnumbered: number[] = []
+  for (let index = 0; index < count; index += 1) {
+    const end = reader.recordEnd()
+    reader.skipByte()
+    reader.varint()
+    if (reader.varint() !== index) misnumbered.push(index)
+    if (reader.position >= end) throw malformed('A record is longer than it says')
+    reader.position = end
+  }
+  if (reader.position !== bytes.length) throw malformed('Bytes follow the last record')
+  return misnumbered
+}
+
 class RecordReader {
   position: number
   readonly #bytes: Buffer

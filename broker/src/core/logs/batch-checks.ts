@@ -1,4 +1,4 @@
-/** Whether a batch that a producer brings may be in a log. Its records are looked into only where a policy needs it. */
+/** Whether a batch that a producer brings may be in a log. It is decompressed only where there is a reason to. */
 import {
   attributes,
   batchAttribute,
@@ -6,6 +6,7 @@ import {
   checkBatch,
   lastOffsetDelta,
   maxTimestamp,
+  misnumberedRecords,
   openRecordBatch,
   producerId,
   RecordBatchError,
@@ -20,7 +21,7 @@ export type BatchFault =
   | 'corrupt'
   | 'old-format'
   | 'too-large'
-  /** Counts that do not fit together, or no records. */
+  /** Counts, lengths or offsets that do not fit together, or no records. */
   | 'invalid'
   /** No key where keys are needed. */
   | 'keyless'
@@ -95,7 +96,23 @@ function refusalOfBatch(batch: Uint8Array, options: CheckOptions): BatchRefusal 
   if (bits & batchAttribute.transactional && producerId(batch) < 0) return { fault: 'invalid' }
   const count = recordCount(batch)
   if (count < 1 || lastOffsetDelta(batch) !== count - 1) return { fault: 'invalid' }
-  return untimelyIn(batch, options) ?? keylessIn(batch, options)
+  return unfitIn(batch, options) ?? untimelyIn(batch, options) ?? keylessIn(batch, options)
+}
+
+/** Kafka's consumers pass over misnumbered records, and stop for good at records that do not fit their batch. */
+function unfitIn(batch: Uint8Array, { looks }: CheckOptions): BatchRefusal | undefined {
+  if (attributes(batch) & batchAttribute.compressionMask) {
+    // Readers spend time on every offset, so a few bytes must not take any number of them.
+    const isLikely = recordCount(batch) <= batch.length
+    return isLikely ? undefined : wrongIn(batch, looks, ['invalid', () => false])
+  }
+  try {
+    const records = misnumberedRecords(batch)
+    return records.length === 0 ? undefined : { fault: 'invalid', records }
+  } catch (error) {
+    if (!(error instanceof RecordBatchError)) throw error
+    return { fault: 'invalid' }
+  }
 }
 
 /** The header tells the newest time; how old the oldest record is only the records can tell. */

@@ -16,7 +16,7 @@ export type { NewRecord, StoredRecord } from '@robust/storage-adapters'
 
 const READ_BYTES = 1024 * 1024
 /** Batches that were read in part: the next span usually goes on in them. */
-const OPENED = new WeakMap<Uint8Array, readonly StoredRecord[]>()
+const OPENED = new WeakMap<Uint8Array, ReturnType<typeof opened>>()
 
 /** Batch by batch, without markers and what was compacted away. */
 export async function* recordsWithin(
@@ -33,29 +33,34 @@ export async function* recordsWithin(
       const from = next
       const isMarker = (attributes(batch) & batchAttribute.control) !== 0
       const records = isMarker ? [] : (OPENED.get(batch) ?? opened(batch))
-      if (nextOffset(batch) > last + 1) OPENED.set(batch, records)
-      else OPENED.delete(batch)
-      yield records.filter(({ offset }) => offset >= from && offset <= last)
       next = nextOffset(batch)
+      if (next > last + 1) OPENED.set(batch, records)
+      else OPENED.delete(batch)
+      yield records === 'unreadable'
+        ? blanks(Math.max(from, baseOffset(batch)), Math.min(next, last + 1))
+        : records.filter(({ offset }) => offset >= from && offset <= last)
       if (next > last) return
     }
     if (batches.length === 0) return
   }
 }
 
-/** A batch that cannot be read yields records that have only their offsets. */
-function opened(batch: Uint8Array): readonly StoredRecord[] {
+function opened(batch: Uint8Array): readonly StoredRecord[] | 'unreadable' {
   try {
     return openRecordBatch(batch)
   } catch (error) {
     if (!(error instanceof RecordBatchError)) throw error
-    const count = nextOffset(batch) - baseOffset(batch)
-    return Array.from({ length: count }, (_, at) => ({
-      offset: baseOffset(batch) + at,
-      timestamp: 0,
-      key: null,
-      value: null,
-      headers: [],
-    }))
+    return 'unreadable'
   }
+}
+
+/** Records that have only their offsets. They are made for the span only: the batch may claim billions. */
+function blanks(from: number, end: number): readonly StoredRecord[] {
+  return Array.from({ length: end - from }, (_, at) => ({
+    offset: from + at,
+    timestamp: 0,
+    key: null,
+    value: null,
+    headers: [],
+  }))
 }

@@ -110,6 +110,8 @@ async function append(call: Call, appending: Appending): Promise<Partition> {
 }
 
 const MESSAGES: Partial<Record<AppendFault, string>> = {
+  invalid:
+    'the records are not what their batch says: their number, their lengths, or offsets from 0 on',
   keyless: 'in a compacted topic every record needs a key',
   untimely: 'the time of the record is further from the clock of the broker than the topic allows',
 }
