@@ -3,6 +3,7 @@
  * number of its request.
  */
 import type { Clock } from '../../core/ports/clock.ts'
+import { DEFAULT_TENANT } from '../../core/tenants.ts'
 import { homeOf } from '../../security/access.ts'
 import type { Peer } from '../shared/listener.ts'
 import { Outbox } from '../shared/outbox.ts'
@@ -43,6 +44,14 @@ const VERSION = 493
 const SLOW_MS = 50
 /** By them clients find the brokers that they may go to. */
 const ROUTES: readonly number[] = [REQUEST.routeOfTopic, REQUEST.clusterInfo]
+/** Producers try no other broker with these, or with a send to a queue of their choice. */
+const PRODUCING: readonly number[] = [
+  REQUEST.sendMessage,
+  REQUEST.sendMessageV2,
+  REQUEST.sendBatch,
+  REQUEST.recallMessage,
+  REQUEST.endTransaction,
+]
 /** Between two looks whether a client that was sent away may stay, ms. */
 const REFUSED_MS = 1_000
 const NO_BYTES = Buffer.alloc(0)
@@ -65,6 +74,8 @@ export class RocketMqConnection implements Channel {
   #isEnding = false
   #isClosed = false
   #isRefused = false
+  /** Set once the broker is found drained: whether the refused client may produce nevertheless. */
+  #mayProduce: Promise<boolean> | undefined
   /** Monotonic, ms. */
   #askedMs = 0
   #requests = 0
@@ -138,7 +149,7 @@ export class RocketMqConnection implements Channel {
   }
 
   /**
-   * Every request is answered so that the client tries the next broker. A connection that is closed would cost the answer
+   * Requests are answered so that the client tries the next broker. A connection that is closed would cost the answer
    * to what is on its way: older clients wait for that until their time is up.
    */
   refuse(): void {
@@ -158,9 +169,19 @@ export class RocketMqConnection implements Channel {
     if (!(await this.identity.greet())) return false
     if (this.#isRefused && !this.#isClosed) {
       this.#isRefused = false
+      this.#mayProduce = undefined
       this.#options.onRefused(false)
     }
     return true
+  }
+
+  /** A drained broker serves producers until their next route leads them elsewhere. */
+  #mayAsk({ code }: RemotingCommand): Promise<boolean> {
+    if (!PRODUCING.includes(code)) return this.#mayStay()
+    if (this.#options.servicesOf(DEFAULT_TENANT).members.isDrained) {
+      this.#mayProduce ??= this.identity.greetAnyway()
+    }
+    return this.#mayProduce?.then((may) => may || this.#mayStay()) ?? this.#mayStay()
   }
 
   checkBan(): void {
@@ -268,8 +289,8 @@ export class RocketMqConnection implements Channel {
       handle(call, () => this.#served(this.identity.visitorOf(command)))
       return
     }
-    this.#mayStay().then((mayStay) => {
-      if (mayStay) handle(call, () => this.#served(this.identity.callerOf(command)))
+    this.#mayAsk(command).then((mayAsk) => {
+      if (mayAsk) handle(call, () => this.#served(this.identity.callerOf(command)))
       else reply({ code: RESPONSE.serviceNotAvailable, remark: 'the broker takes no clients now' })
     }, call.fail)
   }

@@ -87,6 +87,27 @@ test('a batch with a message for later is refused, and not stored in part', asyn
   expect(await bodiesIn('orders')).toEqual(['0', '1'])
 })
 
+test('a broker that is drained serves the producers that have no other one until their next route', async () => {
+  bench.refusal = 'being drained'
+  const late = await bench.connect()
+  const fields = { producerGroup: 'p', topic: 'orders', queueId: '0' }
+  const sent = (properties = '') =>
+    bench.ask(late, REQUEST.sendMessage, { ...fields, properties }, Buffer.from('one'))
+  // A broker that is only overloaded stays in the routes, so its clients would never go.
+  expect((await sent()).code).toBe(RESPONSE.serviceNotAvailable)
+  bench.nodes = [{ node: 'b2', host: '0.0.0.0', port: 11_011 }]
+  const { code, fields: told } = await sent(joinProperties([['TIMER_DELAY_SEC', '60']]))
+  expect(code).toBe(RESPONSE.success)
+  const recall = { topic: 'orders', recallHandle: told['recallHandle'] ?? '' }
+  expect((await bench.ask(late, REQUEST.recallMessage, recall)).code).toBe(RESPONSE.success)
+  expect((await bench.ask(late, REQUEST.getMaxOffset, fields)).code).toBe(
+    RESPONSE.serviceNotAvailable,
+  )
+  // The drain is taken back, and the routes know of it before the admission does.
+  bench.nodes = [{ node: 'b1', host: '0.0.0.0', port: 10_911 }]
+  expect((await sent()).code).toBe(RESPONSE.success)
+})
+
 test('a batch of lite topics that are in several queues is refused', async () => {
   vi.spyOn(bench.services.members, 'firstFor').mockImplementation((lite) => Number(lite))
   const [zero, one] = [{ __LITE_TOPIC: '0' }, { __LITE_TOPIC: '1' }]

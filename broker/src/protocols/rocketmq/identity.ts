@@ -25,8 +25,12 @@ export class ClientIdentity extends Visitor {
 
   /** False: nobody may come in here now. */
   async greet(): Promise<boolean> {
+    return this.refusal() === undefined && this.greetAnyway()
+  }
+
+  /** The same for a client that is served although the broker takes no more. */
+  async greetAnyway(): Promise<boolean> {
     const { authenticator, peer, id } = this.#visit
-    if (this.refusal() !== undefined) return false
     const { address: remoteAddress, certificateName } = peer
     const found = await authenticator.greet({ clientId: id, certificateName, remoteAddress })
     if (found.kind === 'in') return this.enter({ ...found, data: undefined }) === undefined

@@ -20,12 +20,19 @@ export interface MembersOptions {
 
 const EVERY_INTERFACE: readonly string[] = ['0.0.0.0', '::', '']
 const REMOTING = 'rocketmq'
+export const GRPC = 'rocketmq-grpc'
 
 export class Members {
   readonly #options: MembersOptions
 
   constructor(options: MembersOptions) {
     this.#options = options
+  }
+
+  /** This broker is in no route any more, and clients come to it only until they look for the next one. */
+  get isDrained(): boolean {
+    const { nodes, self } = this.#options
+    return [REMOTING, GRPC].every((name) => nodes(name).every(({ node }) => node !== self))
   }
 
   /** `dialled`: the address of this machine that the client dialled. */

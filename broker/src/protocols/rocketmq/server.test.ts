@@ -20,7 +20,7 @@ function signedAt(wallMs: number): Metadata {
   })
 }
 
-test("RocketMqServer does not count a deleted tenant's gRPC connection against its namesake", async () => {
+async function started() {
   const bench = await new RocketMqBench().start()
   const { clock } = bench.logs
   const resources = new LocalResources()
@@ -49,18 +49,39 @@ test("RocketMqServer does not count a deleted tenant's gRPC connection against i
     log: { debug: nothing, info: nothing, warn: nothing, error: nothing },
   })
   const [endpoint] = await server.start()
-  const client = new MessagingServiceClient(
-    `127.0.0.1:${endpoint?.port}`,
-    credentials.createInsecure(),
-  )
-  onTestFinished(() => {
-    client.close()
-    return server.stop()
-  })
-  const asked = QueryRouteRequest.fromPartial({})
-  await new Promise((resolve) => client.queryRoute(asked, signedAt(clock.wallMs()), resolve))
+  onTestFinished(() => server.stop())
+  /** Asks over a new connection, which stays; resolves with whether the broker has answered. */
+  const isAnswered = (): Promise<boolean> => {
+    const own = { 'grpc.use_local_subchannel_pool': 1 }
+    const address = `127.0.0.1:${endpoint?.port}`
+    const client = new MessagingServiceClient(address, credentials.createInsecure(), own)
+    onTestFinished(() => client.close())
+    const asked = QueryRouteRequest.fromPartial({})
+    return new Promise((resolve) =>
+      client.queryRoute(asked, signedAt(clock.wallMs()), (error) => resolve(error === null)),
+    )
+  }
+  return { bench, resources, tenants, server, isAnswered }
+}
+
+test("RocketMqServer does not count a deleted tenant's gRPC connection against its namesake", async () => {
+  const { resources, tenants, isAnswered } = await started()
+  await isAnswered()
   expect(tenants.enter('acme')).toContain('limit')
   resources.set('tenant', 'acme', undefined)
   resources.set('tenant', 'acme', { isIsolated: true })
   expect(tenants.enter('acme')).toBeUndefined()
+})
+
+test('RocketMqServer takes gRPC connections while it is drained, and the drain does not wait for them', async () => {
+  const { bench, server, isAnswered } = await started()
+  const { nodes } = bench
+  bench.refusal = 'overloaded'
+  expect(await isAnswered()).toBe(false)
+  bench.nodes = [{ node: 'b2', host: '0.0.0.0', port: 11_011 }]
+  expect(await isAnswered()).toBe(true)
+  expect(server.connections).toBe(0)
+  bench.nodes = nodes
+  server.ownersChanged()
+  expect(server.connections).toBeGreaterThan(0)
 })

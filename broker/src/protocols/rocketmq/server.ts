@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net'
 import type { Resources } from '../../core/ports/resources.ts'
 import { Latencies } from '../../core/ports/telemetry.ts'
+import { DEFAULT_TENANT } from '../../core/tenants.ts'
 import type { AccessKeys } from '../../security/access-keys.ts'
 import { ANONYMOUS, type Authenticator } from '../../security/authenticator.ts'
 import type { Bans } from '../../security/bans.ts'
@@ -27,6 +28,7 @@ import type { Services } from './call.ts'
 import { RocketMqConnection } from './connection.ts'
 import { GrpcFront } from './grpc/server.ts'
 import type { Doors } from './identity.ts'
+import { GRPC } from './members.ts'
 import { noCounts, type ServicesOptions, servicesOf } from './services.ts'
 
 export interface RocketMqListenOptions {
@@ -52,7 +54,6 @@ export interface RocketMqServerOptions extends Pick<ServicesOptions, 'self' | 'c
 }
 
 const STOP_MS = 2_000
-const GRPC = 'rocketmq-grpc'
 const BAD_CERTIFICATE = 'a certificate cannot be used; the one before stays'
 
 export class RocketMqServer implements ProtocolServer {
@@ -74,6 +75,8 @@ export class RocketMqServer implements ProtocolServer {
   #own: OwnCertificate | undefined
   #grpc: GrpcFront | undefined
   readonly #streams = new Set<Peer['stream']>()
+  /** Streams that came during a drain, by old routes. The drain does not wait for them. */
+  readonly #late = new Set<Peer['stream']>()
 
   constructor(options: RocketMqServerOptions) {
     this.#options = options
@@ -111,7 +114,11 @@ export class RocketMqServer implements ProtocolServer {
   }
 
   get connections(): number {
-    return this.#connections.size - this.#refused.size + this.#streams.size
+    return this.#connections.size - this.#refused.size + this.#streams.size - this.#late.size
+  }
+
+  get #isDrained(): boolean {
+    return this.#tenants.get(DEFAULT_TENANT).members.isDrained
   }
 
   /** Made when it is needed: clients of version 5 come by TLS unless they are told otherwise, and check nothing. */
@@ -185,6 +192,7 @@ export class RocketMqServer implements ProtocolServer {
 
   /** Owners of shards or members of the cluster have changed. */
   ownersChanged(): void {
+    if (this.#late.size > 0 && !this.#isDrained) this.#late.clear()
     for (const { shards, clients } of this.#tenants.all()) {
       shards.changed()
       clients.membersChanged()
@@ -197,7 +205,8 @@ export class RocketMqServer implements ProtocolServer {
     const staying = [...this.#connections].filter((each) => !this.#refused.has(each))
     const moved = staying.slice(0, count)
     for (const connection of moved) connection.refuse()
-    if (!everyone || moved.length === count || this.#streams.size === 0) return moved.length
+    if (!everyone || moved.length === count || this.#streams.size === this.#late.size)
+      return moved.length
     this.#grpc?.drain()
     return count
   }
@@ -240,10 +249,13 @@ export class RocketMqServer implements ProtocolServer {
   #acceptGrpc({ stream }: Peer): void {
     const { admission, log } = this.#options
     this.#ended.opened++
-    if (admission.isOverrun || admission.admit(GRPC) !== undefined) {
+    const isRefused = admission.isOverrun || admission.admit(GRPC) !== undefined
+    // A producer sends a message group to one broker only, until its next route names another.
+    if (isRefused && (admission.isOverrun || !this.#isDrained)) {
       stream.destroy()
       return
     }
+    if (isRefused) this.#late.add(stream)
     this.#streams.add(stream)
     const { remoteAddress, remotePort } = stream as Partial<Socket>
     const remote = `${remoteAddress} ${remotePort}`
@@ -254,6 +266,7 @@ export class RocketMqServer implements ProtocolServer {
       this.#ended.bytesIn += bytesRead
       this.#ended.bytesOut += bytesWritten
       this.#streams.delete(stream)
+      this.#late.delete(stream)
       this.#grpcTenants.delete(remote)
       for (const tenant of tenants) admission.tenants?.leave(tenant)
     })
