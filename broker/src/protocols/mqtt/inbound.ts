@@ -20,7 +20,7 @@ import { MqttError } from './codec/mqtt-error.ts'
 import type { PublishView } from './codec/packet-reader.ts'
 import { delayedTopic } from './delayed.ts'
 import { OWED_BYTES_MAX, RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM } from './limits.ts'
-import { fitsText, isSystem, PublishedMessage } from './mapping.ts'
+import { fitsText, isSystem, type PublishContext, PublishedMessage } from './mapping.ts'
 import type { FlowServices, OtherSide } from './other-side.ts'
 import { PacketType, ReasonCode } from './packets.ts'
 import type { Rewriter } from './rewrite.ts'
@@ -40,6 +40,8 @@ export interface InboundOptions {
    * again, and it waits for room: it has acknowledged the message already, and would drop one that is refused.
    */
   readonly isBroker?: boolean
+  /** Gives the message that is published instead of the one that came. */
+  readonly mark?: (message: Message) => Message
 }
 
 /** One acknowledgement that is owed. */
@@ -97,6 +99,7 @@ export class Inbound implements PublishConfirm {
   readonly #tenant: string
   readonly #rewriter: Pick<Rewriter, 'topic'>
   readonly #isBroker: boolean
+  readonly #mark: InboundOptions['mark']
   readonly #owed = new OwedQueue<Owed>()
   #incoming: Map<number, Incoming> | undefined
   #aliases: Map<number, string> | undefined
@@ -117,6 +120,7 @@ export class Inbound implements PublishConfirm {
     this.#tenant = homeOf(options.access)
     this.#rewriter = options.rewriter
     this.#isBroker = options.isBroker === true
+    this.#mark = options.mark
     if (options.isFresh === true) return
     for (const [packetId, token] of options.session.incoming) {
       this.#noteIncoming(packetId, { token, received: false, routing: false })
@@ -172,7 +176,7 @@ export class Inbound implements PublishConfirm {
       layout5: this.#from.version === 5,
       isRenamed,
     }
-    const message = new PublishedMessage(view, context)
+    const message = this.#messageOf(view, context)
     this.#services.tracing?.active?.received(message, address, context.publisher)
     if (view.qos === 0) {
       if (delayMs === 0) messaging.publish(message, this)
@@ -205,6 +209,11 @@ export class Inbound implements PublishConfirm {
     owed.sinceMs = this.#services.clock.nowMs()
     this.#owe(owed)
     this.#route(message, owed)
+  }
+
+  #messageOf(view: PublishView, context: PublishContext): Message {
+    const message = new PublishedMessage(view, context)
+    return this.#mark === undefined ? message : this.#mark(message)
   }
 
   /** An alias that the message brings is noted. Throws MqttError. */
@@ -365,7 +374,7 @@ export class Inbound implements PublishConfirm {
       layout5: this.#from.version === 5,
       isRenamed,
     }
-    const message = new PublishedMessage(view, context)
+    const message = this.#messageOf(view, context)
     this.#services.tracing?.active?.received(message, address, context.publisher)
     if (!session.durable) {
       this.#route(message, owed)

@@ -93,6 +93,20 @@ test('Bridge notes the alias of a message that it drops as looped', async () => 
   expect([topic, String(payload)]).toEqual(['site/in/a', 'new'])
 })
 
+test.each([0, 1, 2] as const)(
+  'Bridge takes a message of QoS %i in once, also if the other side fetches it back by a bridge of its own',
+  async (qos) => {
+    const remote = await remoteOf({ in: [rule('in/#')] })
+    remote.publish('in/a', 'round', { qos, messageId: 1, properties: { contentType: 'text' } })
+    const { properties = {} } = await client.next('publish')
+    expect(properties.contentType).toBe('text')
+    remote.publish('in/a', 'round', { qos, messageId: 2, properties })
+    remote.publish('in/a', 'new', { qos, messageId: 3 })
+    expect(String((await client.next('publish')).payload)).toBe('new')
+    expect(bridge.status.looped).toBe(1)
+  },
+)
+
 test.each(['$share/g/', '$queue/', '$exclusive/'])(
   'Bridge gives the prefix to messages of %s',
   async (kind) => {

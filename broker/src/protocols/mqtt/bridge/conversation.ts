@@ -33,7 +33,7 @@ import type { MqttPolicy } from '../policy.ts'
 import { Totals } from '../totals.ts'
 import { BridgeConnection } from './connection.ts'
 import { type BridgeDefinition, type BridgeRule, sessionOf } from './definition.ts'
-import { leaving, pathOf } from './path.ts'
+import { entering, hasLooped, leaving } from './path.ts'
 
 export interface BridgeServices {
   readonly messaging: Messaging
@@ -162,7 +162,7 @@ export class Conversation implements PacketSink {
     this.#counts.received++
     const properties = view.bytes.subarray(view.propertiesStart, view.propertiesEnd)
     const topic = inbound.topicOf(view)
-    if (pathOf(properties).includes(this.#services.clusterId())) {
+    if (hasLooped(properties, this.#services.clusterId())) {
       this.#counts.looped++
       inbound.pass(view)
     } else if (prefixOf(this.#rules.in, topic) === undefined) {
@@ -252,6 +252,7 @@ export class Conversation implements PacketSink {
       rewriter,
       isFresh,
       isBroker: true,
+      mark: (message) => entering(message, this.#services.clusterId()),
     })
     const takesRetained = properties.retainAvailable !== false
     return { session, inbound, outbound, qosMax: properties.maximumQoS ?? 2, takesRetained }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { messageTo } from '../../../testing/core-cluster.ts'
 import { encodeProperties } from '../codec/properties.ts'
-import { leaving, pathOf } from './path.ts'
+import { entering, hasLooped, leaving } from './path.ts'
 
 test('leaving adds the cluster to the path and keeps everything else', () => {
   const properties = encodeProperties({ contentType: 'x', userProperties: [['own', '1']] })
@@ -18,7 +18,14 @@ test('leaving adds the cluster to the path and keeps everything else', () => {
       ],
     }),
   })
-  expect(pathOf(second?.properties ?? new Uint8Array(0))).toEqual(['one', 'two'])
+  const isBack = (cluster: string) => hasLooped(second?.properties ?? new Uint8Array(0), cluster)
+  expect(['one', 'two', 'three'].map(isBack)).toEqual([true, true, false])
+})
+
+test('a message that has entered a cluster may leave it, and not enter it again', () => {
+  const entered = entering(messageTo('a', 'text', { protocol: 'mqtt' }), 'one')
+  expect(['one', 'two'].map((name) => hasLooped(entered.properties, name))).toEqual([true, false])
+  expect(leaving(entered, { cluster: 'one', shared: undefined })).toBeDefined()
 })
 
 test('leaving lets no message out where it has been, nor one that has been everywhere', () => {
