@@ -400,6 +400,22 @@ describe('exactly-once messages of a shared subscription', () => {
     },
   )
 
+  test('come once if the owners of the group and of the session die together', async () => {
+    const cluster = new CoreCluster(createMemoryStorage(), 8)
+    for (const name of ['a', 'b']) cluster.join(name)
+    await cluster.ownAll(() => 'a')
+    const one = await member(cluster, 'b', 'one', { subscription, durable: true })
+    const receipts = vi.spyOn(GroupShard.prototype, 'settle').mockResolvedValue()
+    await publish(cluster, 'b', 3, 2)
+    await cluster.clock.advance(3_000)
+    receipts.mockRestore()
+    await cluster.kill('a')
+    await cluster.ownAll(() => 'b')
+    await cluster.clock.advance(3_000)
+    expect(one.client.inbox).toEqual(numbers(3))
+    expect(await claimsOf(cluster)).toEqual([])
+  })
+
   test.each(['comes back', 'ends'])(
     'wait for a durable member that is away until it %s',
     async (how) => {
