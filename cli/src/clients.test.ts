@@ -1,5 +1,5 @@
 import { Metadata, Server, ServerCredentials, type sendUnaryData, status } from '@grpc/grpc-js'
-import { admin, placement, serveHealthAndReflection } from '@robust/proto'
+import { admin, placement, SILENT_SHARD, serveHealthAndReflection } from '@robust/proto'
 import { afterEach, describe, expect, test } from 'vitest'
 import { askBroker, drainBroker, isServing, placementStatus } from './clients.ts'
 
@@ -41,13 +41,15 @@ const nowhere = '127.0.0.1:1'
 const request = { nodeId: 'broker-1', reason: 'test', deadlineMs: 0 }
 
 test.each([
-  ['shard 7 does not answer', 'UNREACHABLE'],
-  ['shard 7 is with broker-2, to which there is no link', 'the next broker'],
-])('a broker that says "%s" leads to %s', async (details, end) => {
+  [SILENT_SHARD, 'UNREACHABLE'],
+  ['other', 'the next broker'],
+])('an unavailable broker with the trailer %s leads to %s', async (trailer, end) => {
+  const metadata = new Metadata()
+  metadata.set(trailer, 'true')
   const address = await serve(follows(), async (server) =>
     server.addService(admin.BrokerAdminService, {
       purgeQueue: (_call: unknown, done: sendUnaryData<never>) =>
-        done({ code: status.UNAVAILABLE, details }),
+        done({ code: status.UNAVAILABLE, details: 'in any words', metadata }),
     }),
   )
   const asked = askBroker<admin.ExistedReply>(

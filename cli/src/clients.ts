@@ -20,6 +20,7 @@ import {
   type PeerSecurity,
   PLAIN,
   placement,
+  SILENT_SHARD,
 } from '@robust/proto'
 import { type Answer, answerOf, isDown, isLate, noAnswer } from './answers.ts'
 import { CliError } from './errors.ts'
@@ -142,7 +143,7 @@ export async function askBroker<T>(
   } catch (cause) {
     const error = cause as ServiceError
     if (error.code === status.NOT_FOUND && missing !== undefined) throw missing
-    if (needsOwner && isDown(error) && /^shard \d+ does not answer/.test(error.details)) {
+    if (needsOwner && isDown(error) && error.metadata.get(SILENT_SHARD).length > 0) {
       const hint = 'robust cluster status'
       const silent = { message: error.details, hint, exit: exitCodes.unreachable }
       throw (await storageFault(address)) ?? new CliError('UNREACHABLE', silent)

@@ -18,6 +18,9 @@ export function statusDetails(text: string): string {
   return `${text.slice(0, DETAILS_MAX).replace(/[\ud800-\udbff]$/, '')}...`
 }
 
+/** A trailer beside UNAVAILABLE: a shard's owner did not answer, so asking another broker is no use. */
+export const SILENT_SHARD = 'silent-shard'
+
 export type ServingStatus = 'SERVING' | 'NOT_SERVING'
 
 type Watcher = ServerWritableStream<HealthCheckRequest, HealthCheckResponse>

@@ -22,6 +22,13 @@ export class BrokerError extends Error {
   }
 }
 
+/** The owner of a shard was waited for in vain, and it would be by any other broker. */
+export class SilentShardError extends BrokerError {
+  constructor(message: string) {
+    super('UNAVAILABLE', message)
+  }
+}
+
 /** Makes an error of whatever was thrown. */
 export function errorOf(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))

@@ -2,7 +2,7 @@
  * Asks the owner of a shard, wherever it is, and asks again while the shard moves. Safe since every request
  * may be repeated.
  */
-import { BrokerError } from './errors.ts'
+import { BrokerError, SilentShardError } from './errors.ts'
 import { answer, answerNow, type HostedShards } from './hosted-shard.ts'
 import { SHARD_RETRY_MS, SHARD_RETRY_MS_MAX, SHARD_WAIT_MS } from './limits.ts'
 import type { Clock } from './ports/clock.ts'
@@ -84,7 +84,7 @@ export class ShardClient {
         throw new BrokerError('UNAVAILABLE', `shard ${shard} may have done it, or not`)
       }
       if (clock.nowMs() >= deadline || asked.signal?.aborted === true) {
-        throw new BrokerError('UNAVAILABLE', this.#whySilent(shard, reply))
+        throw this.#silence(shard, reply)
       }
       // The answer may come from the owner of before, after the news of the next one.
       if (this.#changes !== before) continue
@@ -103,13 +103,15 @@ export class ShardClient {
     return peers.request(owner.node, shard, { request: request(false), signal })
   }
 
-  /** The command line asks no other broker after "does not answer", since each would wait as long in vain. */
-  #whySilent(shard: number, reply: ShardReply | undefined): string {
+  #silence(shard: number, reply: ShardReply | undefined): BrokerError {
     const { directory } = this.#options
     const owner = directory.owner(shard)?.node ?? directory.self
-    if (owner !== directory.self && !this.#reaches(shard))
-      return `shard ${shard} is with ${owner}, to which there is no link`
-    return `shard ${shard} does not answer${reply?.status === 'failed' ? `: ${reply.detail}` : ''}`
+    if (owner !== directory.self && !this.#reaches(shard)) {
+      const message = `shard ${shard} is with ${owner}, to which there is no link`
+      return new BrokerError('UNAVAILABLE', message)
+    }
+    const detail = reply?.status === 'failed' ? `: ${reply.detail}` : ''
+    return new SilentShardError(`shard ${shard} does not answer${detail}`)
   }
 
   /** Whether a request would leave this broker, or is answered here. */

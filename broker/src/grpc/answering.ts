@@ -1,7 +1,7 @@
 /** Answers of gRPC services: a promise, and its error as a status. */
-import { type ServerUnaryCall, type sendUnaryData, status } from '@grpc/grpc-js'
-import { callerOf, statusDetails } from '@robust/proto'
-import { BrokerError, type BrokerErrorCode } from '../core/errors.ts'
+import { Metadata, type ServerUnaryCall, type sendUnaryData, status } from '@grpc/grpc-js'
+import { callerOf, SILENT_SHARD, statusDetails } from '@robust/proto'
+import { BrokerError, type BrokerErrorCode, SilentShardError } from '../core/errors.ts'
 import type { Actor } from '../core/ports/audit.ts'
 
 const STATUS: Readonly<Partial<Record<BrokerErrorCode, status>>> = {
@@ -21,7 +21,9 @@ export function answering<Request, Reply>(
       (error: unknown) => {
         const known = error instanceof BrokerError ? STATUS[error.code] : undefined
         const details = error instanceof Error ? error.message : String(error)
-        done({ code: known ?? status.UNAVAILABLE, details: statusDetails(details) })
+        const metadata = new Metadata()
+        if (error instanceof SilentShardError) metadata.set(SILENT_SHARD, 'true')
+        done({ code: known ?? status.UNAVAILABLE, details: statusDetails(details), metadata })
       },
     )
   }
