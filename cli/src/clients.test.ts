@@ -1,7 +1,9 @@
 import { Metadata, Server, ServerCredentials, type sendUnaryData, status } from '@grpc/grpc-js'
-import { admin, placement, SILENT_SHARD, serveHealthAndReflection } from '@robust/proto'
-import { afterEach, describe, expect, test } from 'vitest'
+import { admin, control, placement, SILENT_SHARD, serveHealthAndReflection } from '@robust/proto'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { askBroker, drainBroker, isServing, placementStatus } from './clients.ts'
+
+vi.mock('node:timers/promises', () => ({ setTimeout: async () => undefined }))
 
 let servers: Server[] = []
 
@@ -58,6 +60,34 @@ test.each([
     { needsOwner: true },
   )
   expect((await asked.catch(({ id }) => id)) ?? 'the next broker').toBe(end)
+})
+
+test.each([
+  ['xxxx', 'STORAGE_AWAY'],
+  ['xxx.xxx.', 'its answer'],
+])('a long call, while storage is away at the looks %s, ends with %s', async (looks, end) => {
+  const left = [...looks]
+  let answer = (): void => undefined
+  const address = await serve(follows(), async (server) => {
+    server.addService(admin.BrokerAdminService, {
+      purgeQueue: (_call: unknown, done: sendUnaryData<admin.ExistedReply>) => {
+        answer = () => done(null, { existed: true })
+      },
+    })
+    server.addService(control.BrokerControlService, {
+      inspect: (_call: unknown, done: sendUnaryData<control.InspectReply>) => {
+        if (left.length === 0) answer()
+        const storageTrouble = left.shift() === 'x' ? 'gone' : ''
+        done(null, control.InspectReply.fromPartial({ storageTrouble }))
+      },
+    })
+  })
+  const asked = askBroker<admin.ExistedReply>(
+    address,
+    (client, _call, done) => client.purgeQueue({ tenant: '', name: 'q' }, done),
+    { deadlineMs: 60_000 },
+  )
+  expect(await asked.then(() => 'its answer').catch(({ id }) => id)).toBe(end)
 })
 
 describe('drainBroker', () => {

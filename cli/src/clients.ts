@@ -130,7 +130,7 @@ export interface AskOptions {
   readonly needsOwner?: boolean
 }
 
-/** Undefined when the broker is down. Throws REFUSED when it answers that it will not, and NO_ANSWER. */
+/** Undefined when the broker is down. Throws REFUSED when it answers that it will not, NO_ANSWER and STORAGE_AWAY. */
 export async function askBroker<T>(
   address: string,
   invoke: Invoke<admin.BrokerAdminClient, T>,
@@ -138,9 +138,19 @@ export async function askBroker<T>(
 ): Promise<T | undefined> {
   const open = () =>
     new admin.BrokerAdminClient(address, towards('broker').credentials, channelOptions)
+  const over = new AbortController()
+  let outage: CliError | undefined
   try {
-    return await ask(open, deadlineMs, invoke)
+    return await ask<admin.BrokerAdminClient, T>(open, deadlineMs, (client, call, done) => {
+      const running = invoke(client, call, done)
+      void lastingStorageFault(address, over.signal).then((fault) => {
+        outage = fault
+        if (fault !== undefined) running.cancel()
+      })
+      return running
+    })
   } catch (cause) {
+    if (outage !== undefined) throw outage
     const error = cause as ServiceError
     if (error.code === status.NOT_FOUND && missing !== undefined) throw missing
     if (needsOwner && isDown(error) && error.metadata.get(SILENT_SHARD).length > 0) {
@@ -152,6 +162,26 @@ export async function askBroker<T>(
     if (isLate(error)) throw (await storageFault(address)) ?? noAnswer(`the broker at ${address}`)
     const message = error.details
     throw new CliError('REFUSED', { message, exit: exitCodes.failed })
+  } finally {
+    over.abort()
+  }
+}
+
+const STORAGE_LOOK_MS = 1_000
+/** A storage node that is started again is back sooner. */
+const STORAGE_LOOKS = 4
+
+/** A call that may take long for other reasons waits no longer for storage than a short one. Undefined: it is over. */
+async function lastingStorageFault(
+  address: string,
+  over: AbortSignal,
+): Promise<CliError | undefined> {
+  for (let looks = 0; ; ) {
+    await sleep(STORAGE_LOOK_MS, undefined, { signal: over }).catch(() => undefined)
+    if (over.aborted) return undefined
+    const fault = await storageFault(address)
+    looks = fault === undefined ? 0 : looks + 1
+    if (looks === STORAGE_LOOKS) return fault
   }
 }
 

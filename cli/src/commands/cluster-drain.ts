@@ -9,6 +9,7 @@ import { placementOf } from '../cluster/launch.ts'
 import { brokersOf } from '../cluster/leader.ts'
 import { leaderStatus } from '../cluster/readiness.ts'
 import type { ClusterState } from '../cluster/state.ts'
+import { addressesOf } from '../cluster/target.ts'
 import { type Context, requireCluster, throwIfInterrupted } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
@@ -35,7 +36,7 @@ export async function drainNode(
   const { output, format, command } = context
   const state = requireCluster(context, options.name)
   await refuseOthers(state, wanted)
-  const addresses = placementOf(state)
+  const addresses = addressesOf(context, options)
   const clients = (await leftAt(addresses, wanted))?.clients ?? 0
   const deadlineMs = options.deadline ?? (await usualDeadlineMs(addresses))
   const shards = await drainBroker(addresses, { nodeId: wanted, reason: REASON, deadlineMs })

@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { placement } from '@robust/proto'
 import { moveShard } from '../clients.ts'
-import { placementOf } from '../cluster/launch.ts'
 import { leaderStatus } from '../cluster/readiness.ts'
-import { type Context, requireCluster, throwIfInterrupted } from '../context.ts'
+import { addressesOf } from '../cluster/target.ts'
+import { type Context, throwIfInterrupted } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 
@@ -16,7 +16,7 @@ export async function moveOneShard(
   options: { name?: string; timeout: number; to?: string },
 ): Promise<number> {
   const { output, format } = context
-  const addresses = placementOf(requireCluster(context, options.name))
+  const addresses = addressesOf(context, options)
   const reason = 'asked by the operator'
   const { from, to, epoch } = await moveShard(addresses, { shard, to: options.to ?? '', reason })
   const end = performance.now() + options.timeout * 1000
