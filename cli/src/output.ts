@@ -177,6 +177,11 @@ function visibleLength(cell: string): number {
   return cell.replace(COLOUR, '').length
 }
 
+/** Every command shows times in this form, which is that of the logs and of `-o json`, and which flags take. */
+export function timeOf(ms: number): string {
+  return new Date(ms).toISOString()
+}
+
 /** 12 345 678 bytes → 12 MB. */
 export function megabytes(bytes: number): string {
   return `${Math.round(bytes / 1e6)} MB`

@@ -57,7 +57,7 @@ describe('formatLogLine', () => {
   test('formatLogLine makes one line for people of a JSON line', () => {
     const entry = { level: 40, time: '2026-01-02T03:04:05.678Z', pid: 1, node: 'b', msg: 'slow' }
     const line = JSON.stringify({ ...entry, shard: 3, err: { message: 'late' } })
-    expect(formatLogLine(line, paint)).toBe('03:04:05.678 warn  slow shard=3 err=late')
+    expect(formatLogLine(line, paint)).toBe('2026-01-02T03:04:05.678Z warn  slow shard=3 err=late')
   })
 
   test.each(['error[PORT_IN_USE] x', '{"no":"level"}', '{broken', ''])(

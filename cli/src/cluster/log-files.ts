@@ -55,7 +55,7 @@ const LEVELS: Readonly<Record<number, string>> = {
   60: 'fatal',
 }
 
-/** `12:00:01.123 warn  message  key=value`; a line that is no JSON is returned as it is. */
+/** `2026-01-31T12:00:01.123Z warn  message  key=value`; a line that is no JSON is returned as it is. */
 export function formatLogLine(line: string, paint: Paint): string {
   const entry = parseEntry(line)
   if (entry === undefined) return line
@@ -63,15 +63,14 @@ export function formatLogLine(line: string, paint: Paint): string {
   const name = LEVELS[Number(level)] ?? String(level)
   const colour = { warn: paint.yellow, error: paint.red, fatal: paint.red }[name] ?? paint.green
   const rest = Object.entries(fields).map(([key, value]) => `${key}=${textOf(value)}`)
-  const parts = [clockTime(time), colour(name.padEnd(5)), String(msg ?? '')]
+  const parts = [timeIn(time), colour(name.padEnd(5)), String(msg ?? '')]
   if (rest.length > 0) parts.push(paint.dim(rest.join(' ')))
   return parts.join(' ')
 }
 
-/** Time of day with milliseconds, in UTC as the log has it. */
-export function clockTime(time: unknown): string {
+function timeIn(time: unknown): string {
   const date = new Date(typeof time === 'number' || typeof time === 'string' ? time : Number.NaN)
-  return Number.isNaN(date.getTime()) ? '--:--:--.---' : date.toISOString().slice(11, 23)
+  return Number.isNaN(date.getTime()) ? '-' : date.toISOString()
 }
 
 function parseEntry(line: string): Record<string, unknown> | undefined {

@@ -46,6 +46,6 @@ function delayMs(count: number): number {
 /** Says what is wrong with a node that does not stay alive; undefined: nothing is. */
 export function describeDeaths({ name, deaths }: NodeRecord): string | undefined {
   if (deaths === undefined || deaths.count <= QUICK) return undefined
-  const at = new Date(deaths.startMs).toISOString().slice(11, 19)
-  return `${name} has ended ${deaths.count} times in a row (started again at ${at} UTC; robust cluster logs ${name})`
+  const at = new Date(deaths.startMs).toISOString()
+  return `${name} has ended ${deaths.count} times in a row (started again at ${at}; robust cluster logs ${name})`
 }

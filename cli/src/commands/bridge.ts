@@ -5,7 +5,7 @@ import { addressesOf, type TargetOptions, who } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { table, timeOf } from '../output.ts'
 import { changeResources, listResources, type StoredResource } from '../resources-client.ts'
 
 export interface BridgeOptions extends TargetOptions {
@@ -144,7 +144,7 @@ type Status = ReturnType<typeof nowhere>
 
 function rowOf(status: Status): string[] {
   const { name, state, sinceMs, node, remote, received, sent, looped, refused } = status
-  const since = sinceMs === 0 ? '-' : new Date(sinceMs).toISOString().replace(/\..*/, 'Z')
+  const since = sinceMs === 0 ? '-' : timeOf(sinceMs)
   const counts = [received, sent, looped, refused, status.reconnects].map(String)
   return [name, state, since, node || '-', remote || '-', ...counts, status.lastError || '-']
 }

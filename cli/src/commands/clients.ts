@@ -17,7 +17,7 @@ import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { type Column, oneLine, table, tableFor } from '../output.ts'
+import { type Column, oneLine, table, tableFor, timeOf } from '../output.ts'
 
 export interface ListOptions extends TargetOptions {
   readonly filter?: string
@@ -247,10 +247,6 @@ function done({ output, format }: Context, value: object, text: string): number 
 
 function pageOf({ filter = '', after = '', limit = LIMIT }: ListOptions): PageOptions {
   return { filter, after, limit }
-}
-
-function timeOf(ms: number): string {
-  return new Date(ms).toISOString()
 }
 
 function missing(what: string): CliError {

@@ -6,14 +6,13 @@ import type { placement } from '@robust/proto'
 import { answersTo, noAnswer, repliesOf } from '../answers.ts'
 import { askEvents } from '../clients.ts'
 import { placementOf } from '../cluster/launch.ts'
-import { clockTime } from '../cluster/log-files.ts'
 import type { ClusterState } from '../cluster/state.ts'
 import { supervisorEvents } from '../cluster/supervisor.ts'
 import { refuseStopped } from '../cluster/target.ts'
 import { type Context, requireCluster } from '../context.ts'
 import { CliError, interrupted } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { LINE_WIDTH, oneLine, type Paint, tableWithText, wrapped } from '../output.ts'
+import { LINE_WIDTH, oneLine, type Paint, tableWithText, timeOf, wrapped } from '../output.ts'
 
 export interface EventsOptions {
   readonly name?: string
@@ -119,12 +118,12 @@ export function formatStories(stories: readonly Story[], paint: Paint): string {
   return stories
     .map(({ timeMs, tone, text }) => {
       const lines = wrapped(oneLine(text), LINE_WIDTH - TIME_WIDTH).map(colours[tone])
-      return `${paint.dim(clockTime(timeMs).slice(0, 8))}  ${lines.join(`\n${' '.repeat(TIME_WIDTH)}`)}`
+      return `${paint.dim(timeOf(timeMs))}  ${lines.join(`\n${' '.repeat(TIME_WIDTH)}`)}`
     })
     .join('\n')
 }
 
-const TIME_WIDTH = 10
+const TIME_WIDTH = timeOf(0).length + 2
 
 /** Dead processes that were started again: the Placement Center knows nothing of them, so they have no number of its. */
 function restartsOf(state: ClusterState): readonly placement.DecisionEvent[] {
@@ -161,14 +160,14 @@ async function eventsAfter(
 
 function formatEvents(context: Context, events: readonly placement.DecisionEvent[]): string {
   const columns = [
-    { title: 'TIME (UTC)' },
+    { title: 'TIME' },
     { title: 'KIND' },
     { title: 'SUBJECT' },
     { title: 'SHARDS' },
     { title: 'REASON' },
   ]
   const rows = events.map(({ timeMs, kind, subject, shards, reason }) => [
-    clockTime(timeMs),
+    timeOf(timeMs),
     kind,
     subject || '-',
     formatShards(shards),

@@ -117,13 +117,13 @@ export async function configHistory(
   }
   const columns = [
     { title: 'VERSION', right: true },
-    { title: 'TIME (UTC)' },
+    { title: 'TIME' },
     { title: 'VALUE', right: true },
     { title: 'BY' },
   ]
   const rows = versions.map(({ version, time, value, by }) => [
     String(version),
-    time.replace('T', ' ').replace(/\..*/, ''),
+    time,
     value === null ? 'default' : show(value),
     by,
   ])
