@@ -45,6 +45,7 @@ const code = await run(args, {
   stdout: (text) => stdout.write(text),
   stderr: (text) => stderr.write(text),
   isTerminal: { stdout: stdout.isTTY === true, stderr: stderr.isTTY === true },
+  columns: stdout.columns,
   noColour: (env['NO_COLOR'] ?? '') !== '' || env['TERM'] === 'dumb',
   ci: (env['CI'] ?? '') !== '',
   command: commandOf(env['PATH'] ?? '', homedir()),

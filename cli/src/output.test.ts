@@ -1,6 +1,6 @@
 import picocolors from 'picocolors'
 import { describe, expect, test } from 'vitest'
-import { createOutput, rate, table, tableWithText } from './output.ts'
+import { createOutput, rate, table, tableFor, tableWithText } from './output.ts'
 
 describe('table', () => {
   test('table pads to the widest cell, numbers to the right, nothing at the end of a line', () => {
@@ -50,6 +50,42 @@ describe('table', () => {
     const text = table([{ title: 'STATE' }, { title: 'X' }], [[green('running'), '1']])
     expect(text.split('\n')[1]).toBe(`${green('running')}  1`)
     expect(text.split('\n')[0]).toBe('STATE    X')
+  })
+})
+
+describe('tableFor', () => {
+  const NAME = 'company.billing.invoices.europe'
+  const COLUMNS = [
+    { title: 'QUEUE' },
+    { title: 'READY', right: true },
+    { title: 'OWNER', isExtra: true },
+    { title: 'BOUND TO' },
+  ]
+  const ROWS = [
+    [NAME, '7', 'broker-1', 'shop/#'],
+    ['orders', '12', 'broker-2', 'shop/europe/germany/berlin/#'],
+  ]
+
+  function shown(columns: number | undefined, format: 'table' | 'wide' = 'table') {
+    const nothing = () => undefined
+    const streams = { stdout: nothing, stderr: nothing, colours: false, progress: false }
+    const output = createOutput({ ...streams, isTerminal: columns !== undefined, columns })
+    return tableFor({ output, format }, COLUMNS, ROWS).split('\n')
+  }
+
+  test('a narrow terminal gets long names whole, and each other cell under its title', () => {
+    expect(shown(36)).toEqual([
+      'QUEUE   READY  BOUND TO',
+      NAME,
+      '            7  shop/#',
+      'orders     12',
+      '    shop/europe/germany/berlin/#',
+    ])
+  })
+
+  test('a wide terminal, -o wide and a pipe get one line a row', () => {
+    const whole = table(COLUMNS, ROWS).split('\n')
+    expect([shown(200), shown(36, 'wide'), shown(undefined)]).toEqual([whole, whole, whole])
   })
 })
 

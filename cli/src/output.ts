@@ -13,12 +13,16 @@ export interface OutputOptions {
   readonly progress: boolean
   /** Whether stdout is a terminal. */
   readonly isTerminal?: boolean
+  /** The width of that terminal. */
+  readonly columns?: number | undefined
 }
 
 export type Paint = ReturnType<typeof picocolors.createColors>
 
 export interface Output {
   readonly paint: Paint
+  /** The width of the terminal; undefined: a pipe or a file gets the results. */
+  readonly columns: number | undefined
   /** Results. Control characters are spelled out, here and in all that follows, but for lines, tabs and colours. */
   print(text: string): void
   /** Contents of messages, which a pipe or a file gets as they are. */
@@ -53,6 +57,7 @@ export function createOutput(options: OutputOptions): Output {
   const stderr = replacingStatus((text) => options.stderr(harmless(text)))
   return {
     paint: picocolors.createColors(colours),
+    columns: options.isTerminal === true ? options.columns || LINE_WIDTH : undefined,
     print: (text) => stdout(`${text}\n`),
     content: (text) => raw(`${options.isTerminal === true ? harmless(text) : text}\n`),
     steer: raw,
@@ -91,15 +96,28 @@ export interface Column {
   readonly isExtra?: boolean
 }
 
-/** Drops extra columns, the last first, until the table fits 80 columns. `-o wide` keeps them all. */
+interface Shown {
+  readonly output: Output
+  readonly format: Format
+}
+
+type Rows = readonly (readonly string[])[]
+
+/**
+ * Drops extra columns, the last first, until the table fits. No name is ever cut, since people copy them: a terminal gets
+ * rows that are still too long in several lines, and a pipe gets one line a row. `-o wide` has all columns in one line.
+ */
 export function tableFor(
-  { output, format }: { readonly output: Output; readonly format: Format },
+  { output, format }: Shown,
   columns: readonly Column[],
-  rows: readonly (readonly string[])[],
+  rows: Rows,
 ): string {
   const text = table(columns, rows, output.paint)
-  const extra = format === 'wide' ? -1 : columns.findLastIndex(({ isExtra }) => isExtra === true)
-  if (extra < 0 || text.split('\n').every((line) => visibleLength(line) <= LINE_WIDTH)) return text
+  const width = output.columns ?? LINE_WIDTH
+  if (format === 'wide' || text.split('\n').every((line) => visibleLength(line) <= width))
+    return text
+  const extra = columns.findLastIndex(({ isExtra }) => isExtra === true)
+  if (extra < 0) return output.columns === undefined ? text : folded(columns, rows, output)
   return tableFor(
     { output, format },
     columns.toSpliced(extra, 1),
@@ -107,38 +125,71 @@ export function tableFor(
   )
 }
 
-/** Breaks after a space or a comma where it can. */
-const PIECES = /.{1,75}(?:[ ,]|$)|.{1,76}/gsu
-
-/** The last column is text of any length: it goes below its row where it does not fit 80 columns. `-o wide` keeps it beside. */
+/** The last column is text of any length, which people read: it goes below its row in a pipe, too. `-o wide` keeps it beside. */
 export function tableWithText(
-  { output, format }: { readonly output: Output; readonly format: Format },
+  { output, format }: Shown,
   columns: readonly Column[],
-  rows: readonly (readonly string[])[],
+  rows: Rows,
 ): string {
-  const whole = table(columns, rows, output.paint)
-  if (format === 'wide') return whole
-  const bare = table(
-    columns,
-    rows.map((row) => row.slice(0, -1)),
-  ).split('\n')
-  const lines = whole.split('\n').flatMap((line, at) => {
-    const text = rows[at - 1]?.at(-1)
-    if (text === undefined || visibleLength(line) <= LINE_WIDTH) return line
-    const pieces = oneLine(text).match(PIECES) ?? []
-    return [bare[at], ...pieces.map((piece) => `    ${piece.trimEnd()}`)]
-  })
-  return lines.join('\n')
+  return format === 'wide' ? table(columns, rows, output.paint) : folded(columns, rows, output)
 }
 
 const GAP = '  '
+const INDENT = '    '
+
+/** A cell that is wider than its column ends its line, and the row goes on below, each cell under its title. */
+function folded(columns: readonly Column[], given: Rows, output: Output): string {
+  const width = output.columns ?? LINE_WIDTH
+  const rows = given.map((row) => row.map(oneLine))
+  const widths = narrowed(columns, rows, width)
+  const linesOf = (cells: readonly string[]): string[] => {
+    const lines = ['']
+    let start = 0
+    for (const [at, { right = false }] of columns.entries()) {
+      const [cell, room] = [cells[at] ?? '', widths[at] ?? 0]
+      const from = start + (right ? Math.max(0, room - visibleLength(cell)) : 0)
+      start += room + GAP.length
+      if (cell === '') continue
+      const line = lines.at(-1) ?? ''
+      if (at > 0 && from + visibleLength(cell) > width) lines.push(...below(cell, width), '')
+      else if (line !== '' && visibleLength(line) + GAP.length > from)
+        lines.push(' '.repeat(from) + cell)
+      else lines[lines.length - 1] = line + ' '.repeat(from - visibleLength(line)) + cell
+    }
+    return lines.filter((line) => line !== '')
+  }
+  const head = linesOf(columns.map(({ title }) => title)).map(output.paint.dim)
+  return [...head, ...rows.flatMap(linesOf)].join('\n')
+}
+
+/** The widest column gives up its longest cells until the titles fit. The last one has the rest of the line. */
+function narrowed(columns: readonly Column[], rows: Rows, width: number): number[] {
+  // Each column has the widths that it may take, the widest last.
+  const choices = columns.map(({ title, right = false }, at) => {
+    const cells = at === columns.length - 1 && !right ? [] : rows.map((row) => row[at] ?? '')
+    const longer = cells.map(visibleLength).filter((length) => length > title.length)
+    return [...new Set([title.length, ...longer])].sort((one, other) => one - other)
+  })
+  const widthOf = (choice: readonly number[]): number => choice.at(-1) ?? 0
+  for (;;) {
+    const total = choices.reduce((sum, choice) => sum + widthOf(choice) + GAP.length, -GAP.length)
+    const [widest] = choices
+      .filter(({ length }) => length > 1)
+      .sort((one, other) => widthOf(other) - widthOf(one))
+    if (total <= width || widest === undefined) return choices.map(widthOf)
+    widest.pop()
+  }
+}
+
+/** Breaks after a space or a comma where it can. */
+function below(text: string, width: number): string[] {
+  const room = Math.max(2, width - INDENT.length)
+  const pieces = text.match(new RegExp(`.{1,${room - 1}}(?:[ ,]|$)|.{1,${room}}`, 'gsu')) ?? []
+  return pieces.map((piece) => INDENT + piece.trimEnd())
+}
 
 /** Columns as wide as their widest cell; the last one is not padded. Cells may hold colour sequences. */
-export function table(
-  columns: readonly Column[],
-  given: readonly (readonly string[])[],
-  paint?: Paint,
-): string {
+export function table(columns: readonly Column[], given: Rows, paint?: Paint): string {
   const rows = given.map((row) => row.map(oneLine))
   const widths = columns.map(({ title }, at) =>
     Math.max(title.length, ...rows.map((row) => visibleLength(row[at] ?? ''))),

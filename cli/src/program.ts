@@ -43,6 +43,8 @@ export interface Environment {
   readonly stdout: (text: string) => void
   readonly stderr: (text: string) => void
   readonly isTerminal: { readonly stdout: boolean; readonly stderr: boolean }
+  /** The width of the terminal at stdout. */
+  readonly columns?: number
   readonly noColour: boolean
   /** Whether no person is there. */
   readonly ci: boolean
@@ -228,7 +230,8 @@ function createContext(
   const { home, stdout, stderr, isTerminal, noColour, ci, command, signal } = environment
   const progress = isTerminal.stderr && !quiet && !ci && !noColour && format !== 'json'
   const colours = isTerminal.stdout && !noColour
-  const output = createOutput({ stdout, stderr, colours, progress, isTerminal: isTerminal.stdout })
+  const terminal = { isTerminal: isTerminal.stdout, columns: environment.columns }
+  const output = createOutput({ stdout, stderr, colours, progress, ...terminal })
   return { store: createStateStore(home), output, format, signal, command }
 }
 

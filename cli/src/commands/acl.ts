@@ -14,7 +14,7 @@ import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { DEFAULT_TENANT } from '../operator.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import { changeResources, listResources } from '../resources-client.ts'
 import { existingTenant } from './tenant.ts'
 import { existing, tenantOfUser } from './user.ts'
@@ -152,7 +152,7 @@ export async function aclList(
       ],
       `${namedBy(rule)}${mannerText(rule)}`,
     ])
-    output.print(table(columns, rows, output.paint))
+    output.print(tableFor(context, columns, rows))
   }
   return exitCodes.ok
 }

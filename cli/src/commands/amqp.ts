@@ -4,7 +4,7 @@ import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import { done } from './queue.ts'
 
 export interface AmqpOptions extends TargetOptions {
@@ -251,7 +251,7 @@ function shown(
     const names = COLUMNS[noun]
     const columns = names.map((name) => ({ title: name.replaceAll('_', ' ').toUpperCase() }))
     const rows = items.map((item) => names.map((name) => textOf(item[name])))
-    output.print(table(columns, rows, output.paint))
+    output.print(tableFor({ output, format }, columns, rows))
   }
   return exitCodes.ok
 }

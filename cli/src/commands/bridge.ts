@@ -5,7 +5,7 @@ import { addressesOf, type TargetOptions, who } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table, timeOf } from '../output.ts'
+import { tableFor, timeOf } from '../output.ts'
 import { changeResources, listResources, type StoredResource } from '../resources-client.ts'
 
 export interface BridgeOptions extends TargetOptions {
@@ -75,7 +75,7 @@ export async function bridgeList(context: Context, options: TargetOptions): Prom
     describeRules(incoming),
     describeRules(out),
   ])
-  output.print(table(columns, rows, output.paint))
+  output.print(tableFor(context, columns, rows))
   return exitCodes.ok
 }
 
@@ -127,16 +127,15 @@ export async function bridgeStatus(context: Context, options: TargetOptions): Pr
   const isWell = bridges.every(({ state }) => state === 'connected')
   const { output, format } = context
   if (format === 'json') output.json(bridges)
-  else output.print(table(COLUMNS, bridges.map(rowOf), output.paint))
+  else output.print(tableFor(context, COLUMNS, bridges.map(rowOf)))
   return isWell ? exitCodes.ok : exitCodes.failed
 }
 
 const COLUMNS = [
-  ...['BRIDGE', 'STATE', 'SINCE', 'BROKER', 'TO'].map((title) => ({ title })),
-  ...['RECEIVED', 'SENT', 'LOOPED', 'REFUSED', 'RECONNECTS'].map((title) => ({
-    title,
-    right: true,
-  })),
+  ...['BRIDGE', 'STATE'].map((title) => ({ title })),
+  ...['SINCE', 'BROKER', 'TO'].map((title) => ({ title, isExtra: true })),
+  ...['RECEIVED', 'SENT'].map((title) => ({ title, right: true })),
+  ...['LOOPED', 'REFUSED', 'RECONNECTS'].map((title) => ({ title, right: true, isExtra: true })),
   { title: 'LAST ERROR' },
 ]
 

@@ -17,7 +17,7 @@ import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { type Column, oneLine, table, tableFor, timeOf } from '../output.ts'
+import { type Column, oneLine, tableFor, timeOf } from '../output.ts'
 
 export interface ListOptions extends TargetOptions {
   readonly filter?: string
@@ -148,7 +148,7 @@ export async function clientShow(
   output.print(lines.join('\n'))
   if (subscriptions.length > 0) {
     output.print(
-      `\n${table(SUBSCRIPTIONS.columns, subscriptions.map(SUBSCRIPTIONS.row), output.paint)}`,
+      `\n${tableFor(context, SUBSCRIPTIONS.columns, subscriptions.map(SUBSCRIPTIONS.row))}`,
     )
   }
   return exitCodes.ok

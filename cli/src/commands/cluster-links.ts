@@ -9,7 +9,7 @@ import { usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { ANY, type LinkRule, NO_RULE } from '../network/link-rules.ts'
 import { askNetwork } from '../network/network-client.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import { findNode } from './cluster-nodes.ts'
 
 export interface PartitionOptions {
@@ -123,6 +123,6 @@ function report(
         ? [from, to, 'cut', '', '']
         : [from, to, `${delayMs} ms`, `${jitterMs} ms`, `${lossPercent}%`],
     )
-    output.print(table(columns, rows, output.paint))
+    output.print(tableFor({ output, format }, columns, rows))
   }
 }

@@ -3,7 +3,7 @@ import { nodeState } from '../cluster/nodes.ts'
 import type { ClusterState } from '../cluster/state.ts'
 import type { Context } from '../context.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 
 export function clusterList({ store, output, format }: Context): number {
   const current = store.current
@@ -29,7 +29,7 @@ export function clusterList({ store, output, format }: Context): number {
     cluster.createdAt,
     cluster.dataDir,
   ])
-  output.print(table(columns, rows, output.paint))
+  output.print(tableFor({ output, format }, columns, rows))
   return exitCodes.ok
 }
 

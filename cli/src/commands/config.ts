@@ -12,7 +12,7 @@ import { addressesOf, who } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table, tableFor } from '../output.ts'
+import { tableFor } from '../output.ts'
 import {
   changeSetting,
   type StoredSetting,
@@ -127,7 +127,7 @@ export async function configHistory(
     value === null ? 'default' : show(value),
     by,
   ])
-  output.print(table(columns, rows, output.paint))
+  output.print(tableFor(context, columns, rows))
   return exitCodes.ok
 }
 

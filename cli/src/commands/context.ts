@@ -15,7 +15,7 @@ import { type Context, clusterName, requireCluster } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { actFor } from '../operator.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import { enrollBy } from './joining.ts'
 
 export interface AddContextOptions {
@@ -150,7 +150,9 @@ export function listContexts({ store, output, format }: Context): number {
   if (format === 'json') output.json(contexts)
   else {
     const rows = contexts.map(({ name, current, where }) => [current ? '*' : '', name, where])
-    output.print(table([{ title: '' }, { title: 'NAME' }, { title: 'WHERE' }], rows, output.paint))
+    output.print(
+      tableFor({ output, format }, [{ title: '' }, { title: 'NAME' }, { title: 'WHERE' }], rows),
+    )
   }
   return exitCodes.ok
 }

@@ -6,7 +6,7 @@ import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { deleteGroup, describeGroup, findOffset, inTenant, seekGroup } from '../groups-client.ts'
-import { type Column, table, tableFor } from '../output.ts'
+import { type Column, tableFor } from '../output.ts'
 import { existingTopic, topicPartitions } from '../topics-client.ts'
 import type { ListOptions } from './clients.ts'
 import { at, done } from './queue.ts'
@@ -84,7 +84,7 @@ export async function groupDescribe(
     ...[topic, String(partition), shown(offset), String(endOffset), shown(lag)],
     ...[member?.memberId ?? '-', member?.clientId ?? '-', member?.clientHost ?? '-'],
   ])
-  output.print(`\n${table(columns, rows, output.paint)}`)
+  output.print(`\n${tableFor(context, columns, rows)}`)
   return exitCodes.ok
 }
 
@@ -140,7 +140,7 @@ export async function groupSeek(
     { title: 'OFFSET', right: true },
   ]
   const rows = offsets.map((one) => [one.topic, String(one.partition), String(one.offset)])
-  context.output.print(table(columns, rows, context.output.paint))
+  context.output.print(tableFor(context, columns, rows))
   if (before === false) context.output.warn(`group ${name} is new`)
   if (dryRun) context.output.warn('nothing is changed')
   return exitCodes.ok

@@ -7,7 +7,7 @@ import { addressesOf, type TargetOptions, who } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import { changeResources, listResources, type ResourceChange } from '../resources-client.ts'
 
 export interface AutoSubscriptionOptions extends TargetOptions {
@@ -92,7 +92,7 @@ export async function ruleList(
   }
   const columns = ['RULE', 'SAYS'].map((title) => ({ title }))
   const rows = rules.map(({ id, ...says }) => [id, described(says)])
-  output.print(table(columns, rows, output.paint))
+  output.print(tableFor(context, columns, rows))
   return exitCodes.ok
 }
 

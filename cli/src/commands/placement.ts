@@ -7,7 +7,7 @@ import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import { type Context, throwIfInterrupted } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import {
   addMember,
   type Center,
@@ -75,7 +75,7 @@ export async function placementMembers(context: Context, options: TargetOptions)
       role,
       folder ?? '-',
     ])
-    output.print(table(titles.map(asColumn), rows, output.paint))
+    output.print(tableFor(context, titles.map(asColumn), rows))
   }
   return exitCodes.ok
 }
@@ -219,7 +219,7 @@ function healthOf({ leader, unknown }: Center, members: readonly MemberView[]): 
   return isWell ? 'healthy' : 'degraded'
 }
 
-function formatMembers(members: readonly MemberView[], { output }: Context): string {
+function formatMembers(members: readonly MemberView[], { output, format }: Context): string {
   const numbers = ['APPLIED', 'LAG', 'CONTACT', 'SNAPSHOT']
   const columns = [
     ...['NODE', 'ADDRESS', 'ROLE', 'STATE'].map(asColumn),
@@ -231,7 +231,7 @@ function formatMembers(members: readonly MemberView[], { output }: Context): str
     const figures = [appliedIndex, lag].map((figure) => String(figure ?? '-'))
     return [node, address, role, state, ...figures, contact, String(snapshotIndex ?? '-')]
   })
-  return table(columns, rows, output.paint)
+  return tableFor({ output, format }, columns, rows)
 }
 
 function asColumn(title: string): { readonly title: string } {

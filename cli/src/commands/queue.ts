@@ -11,7 +11,7 @@ import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import {
   changeQueue,
   createQueue,
@@ -93,7 +93,7 @@ export async function queueList(context: Context, options: ListOptions): Promise
     owner || '-',
     bindings.join(' '),
   ])
-  output.print(table(columns, rows, output.paint))
+  output.print(tableFor(context, columns, rows))
   if (next !== null) output.warn(`there may be more: --after ${JSON.stringify(next)}`)
   return exitCodes.ok
 }

@@ -4,7 +4,7 @@ import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { DEFAULT_TENANT } from '../operator.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import {
   changeResources,
   listResources,
@@ -155,7 +155,7 @@ const list: Verb = async (context, _args, options) => {
         .join(' ') || '-',
       each.exports.map(({ name, filter, to }) => `${name}: ${filter} to ${to}`).join(', ') || '-',
     ])
-    output.print(table(columns, rows, output.paint))
+    output.print(tableFor({ output, format }, columns, rows))
   }
   return exitCodes.ok
 }

@@ -10,7 +10,7 @@ import { addressesOf, type TargetOptions, who } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import {
   deleteTopic,
   existingTopic,
@@ -109,7 +109,7 @@ export async function topicList(context: Context, options: TopicOptions): Promis
     String(config.cleanup),
     capture.join(' '),
   ])
-  output.print(table(columns, rows, output.paint))
+  output.print(tableFor(context, columns, rows))
   return exitCodes.ok
 }
 
@@ -150,7 +150,7 @@ export async function topicDescribe(
   })
   const captures = topic.capture.length === 0 ? 'nothing else' : topic.capture.join(' ')
   output.print([`${output.paint.dim('captures'.padEnd(18))} ${captures}`, ...settings].join('\n'))
-  output.print(`\n${table(columns, rows, output.paint)}`)
+  output.print(`\n${tableFor(context, columns, rows)}`)
   return exitCodes.ok
 }
 

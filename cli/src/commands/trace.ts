@@ -6,7 +6,7 @@ import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 
 const ENABLE = 'robust config set tracing.enabled true'
 
@@ -39,7 +39,7 @@ export async function trace(
       return [(timeMs - first.timeMs).toFixed(1), node, step, protocol, destination, client]
     })
     output.print(`trace ${first.traceId}, from ${new Date(first.timeMs).toISOString()}\n`)
-    output.print(table([{ title: 'MS', right: true }, ...titles], rows, output.paint))
+    output.print(tableFor(context, [{ title: 'MS', right: true }, ...titles], rows))
   }
   return exitCodes.ok
 }

@@ -4,7 +4,7 @@ import { addressesOf, type TargetOptions, who } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import { changeResources, listResources, type ResourceChange } from '../resources-client.ts'
 import { readSecret } from '../secret-input.ts'
 import { existing } from './user.ts'
@@ -77,7 +77,7 @@ export async function userKeys(
   else {
     const columns = ['ACCESS KEY', 'USER', 'ACCOUNT'].map((title) => ({ title }))
     const rows = keys.map(({ accessKeyId, user: name, account }) => [accessKeyId, name, account])
-    output.print(table(columns, rows, output.paint))
+    output.print(tableFor(context, columns, rows))
   }
   return exitCodes.ok
 }

@@ -4,7 +4,7 @@ import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { DEFAULT_TENANT } from '../operator.ts'
-import { table } from '../output.ts'
+import { tableFor } from '../output.ts'
 import {
   changeResources,
   listResources,
@@ -152,7 +152,7 @@ export async function userList(context: Context, options: UserOptions): Promise<
     const rows = users.map(({ user, admin, password, scram, disabled, tenant }) => [
       ...[user, word(admin), word(password), scram.join(' ') || '-', word(disabled), tenant],
     ])
-    output.print(table(columns, rows, output.paint))
+    output.print(tableFor(context, columns, rows))
   }
   return exitCodes.ok
 }
