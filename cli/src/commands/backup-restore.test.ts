@@ -1,0 +1,44 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { BACKUP_HEAD, encodeBackupEnd } from '@robust/storage-adapters'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { run } from '../program.ts'
+// The command would load it within the time of the test.
+import './backup-restore.ts'
+
+vi.mock('node:timers/promises', () => ({ setTimeout: vi.fn() }))
+
+// The file is read by the MiB, and nothing waits after the last piece.
+test.each([
+  { flags: ['--rate', '2'], seconds: (5 * 2 ** 20) / 2e6 },
+  { flags: [], seconds: 0 },
+])('backup restore $flags of 6 MB waits $seconds s', async ({ flags, seconds }) => {
+  const home = mkdtempSync(join(tmpdir(), 'robust-restore-'))
+  onTestFinished(() => rmSync(home, { recursive: true, force: true }))
+  const file = join(home, 'backup')
+  const end = encodeBackupEnd({ time: 'then', shards: [], metadata: Buffer.alloc(6e6) })
+  writeFileSync(file, Buffer.concat([Buffer.from(BACKUP_HEAD), end]))
+  let nowMs = 0
+  const now = vi.spyOn(performance, 'now').mockImplementation(() => nowMs)
+  onTestFinished(() => now.mockRestore())
+  vi.mocked(sleep).mockImplementation(async (ms = 0) => {
+    nowMs += ms
+  })
+  const stderr = vi.fn()
+  const into = ['--storage', `leveldb:${home}/storage`, '--metadata', `${home}/metadata`]
+  const exit = await run(['backup', 'restore', file, ...into, ...flags], {
+    home,
+    stdout: () => undefined,
+    stderr,
+    isTerminal: { stdout: false, stderr: false },
+    noColour: true,
+    ci: false,
+    command: 'robust',
+    signal: new AbortController().signal,
+    exit: () => undefined,
+  })
+  expect([exit, stderr.mock.calls]).toEqual([0, []])
+  expect(nowMs / 1000).toBeCloseTo(seconds, 1)
+})
