@@ -19,7 +19,7 @@ test('formatStories has no line that is longer than 80 columns', () => {
   const lines = formatStories([story, { ...story, text: 'short' }], paint).split('\n')
   expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(80)
   expect(lines[0]).toMatch(/^1970-01-01T00:00:00.000Z {2}word-0 /)
-  expect(lines[1]).toMatch(/^ {10}word-/)
+  expect(lines[1]).toMatch(/^ {26}word-/)
   expect(lines.at(-1)).toBe('1970-01-01T00:00:00.000Z  short')
   expect(lines.join(' ').match(/word-/g)?.length).toBe(40)
 })

@@ -76,7 +76,7 @@ async function tellStories(
   const { limit, follow = false } = options
   const stories = storiesOf(events)
   const shown = limit === 0 ? stories : stories.slice(-limit)
-  if (shown.length > 0) output.print(formatStories(shown, output.paint))
+  if (shown.length > 0) output.print(formatStories(shown, output.paint, output.columns))
   if (!follow) return exitCodes.ok
   const told = new Set(stories.map(keyOf))
   let known = events
@@ -91,7 +91,7 @@ async function tellStories(
       return !told.has(keyOf(story)) && Date.now() - timeMs > SETTLED_MS
     })
     for (const story of fresh) told.add(keyOf(story))
-    if (fresh.length > 0) output.print(formatStories(fresh, output.paint))
+    if (fresh.length > 0) output.print(formatStories(fresh, output.paint, output.columns))
   }
   throw interrupted(signal.reason)
 }
@@ -113,11 +113,11 @@ export function newestEvents(
   return eventsAfter(addresses, 0).catch(() => [])
 }
 
-export function formatStories(stories: readonly Story[], paint: Paint): string {
+export function formatStories(stories: readonly Story[], paint: Paint, width = LINE_WIDTH): string {
   const colours = { bad: paint.red, good: paint.green, plain: (text: string) => text }
   return stories
     .map(({ timeMs, tone, text }) => {
-      const lines = wrapped(oneLine(text), LINE_WIDTH - TIME_WIDTH).map(colours[tone])
+      const lines = wrapped(oneLine(text), width - TIME_WIDTH).map(colours[tone])
       return `${paint.dim(timeOf(timeMs))}  ${lines.join(`\n${' '.repeat(TIME_WIDTH)}`)}`
     })
     .join('\n')

@@ -79,7 +79,8 @@ export async function watchStatus(context: Context, options: WatchOptions): Prom
       const state = requireCluster(context, name)
       const view = viewCluster(await askCluster(state))
       const stories = storiesOf(await newestEvents(placementOf(state))).slice(-STORIES)
-      const told = stories.length === 0 ? '' : `\n\n${formatStories(stories, output.paint)}`
+      const told =
+        stories.length === 0 ? '' : `\n\n${formatStories(stories, output.paint, output.columns)}`
       if (format === 'json') output.print(JSON.stringify(view))
       else show(formatView(view, output.paint, format === 'wide') + told)
       await sleep(WATCH_MS, undefined, { signal }).catch(() => undefined)
