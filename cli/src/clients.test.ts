@@ -63,8 +63,8 @@ test.each([
 })
 
 test.each([
-  ['xxxx', 'STORAGE_AWAY'],
-  ['xxx.xxx.', 'its answer'],
+  ['xxxxx', 'STORAGE_AWAY'],
+  ['xxxx.xxxx.', 'its answer'],
 ])('a long call, while storage is away at the looks %s, ends with %s', async (looks, end) => {
   const left = [...looks]
   let answer = (): void => undefined

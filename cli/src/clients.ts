@@ -169,7 +169,7 @@ export async function askBroker<T>(
 
 const STORAGE_LOOK_MS = 1_000
 /** A storage node that is started again is back sooner. */
-const STORAGE_LOOKS = 4
+const STORAGE_LOOKS = 5
 
 /** A call that may take long for other reasons waits no longer for storage than a short one. Undefined: it is over. */
 async function lastingStorageFault(

@@ -51,6 +51,8 @@ const RECEIVE_MAX = 1_000
 const WAIT_MAX_MS = 60_000
 /** Counts are of use at once or not at all. */
 const COUNTS_MS = 1_000
+/** An owner that is found may still wait for its storage. */
+const COUNTS_ANSWER_MS = 3_000
 
 export function createQueueCalls(
   options: QueueCallsOptions,
@@ -244,13 +246,16 @@ function parse(json: string): unknown {
 }
 
 async function described(
-  { queues, directory }: QueueCallsOptions,
+  { queues, directory, clock }: QueueCallsOptions,
   queue: KnownQueue,
 ): Promise<admin.Queue> {
   const { tenant, name, id, version, bindings } = queue
   const shard = shardOf('queue', queueKey(tenant, name), directory.shardCount)
   const asked = queues.ask(name, { kind: 'figures' }, { tenant, waitMs: COUNTS_MS })
-  const reply = await asked.catch(() => undefined)
+  const reply = await new Promise<Awaited<typeof asked> | undefined>((resolve) => {
+    const timer = clock.after(COUNTS_ANSWER_MS, () => resolve(undefined))
+    void asked.then(resolve, () => resolve(undefined)).finally(() => timer.cancel())
+  })
   const config = Object.entries(configOf(queue.policy)).map(([setting, value]) => [
     setting,
     JSON.stringify(value),
