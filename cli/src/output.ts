@@ -117,7 +117,7 @@ export function tableFor(
   if (format === 'wide' || text.split('\n').every((line) => visibleLength(line) <= width))
     return text
   const extra = columns.findLastIndex(({ isExtra }) => isExtra === true)
-  if (extra < 0) return output.columns === undefined ? text : folded(columns, rows, output)
+  if (extra < 0) return output.columns === undefined ? text : folded(output, { columns }, rows)
   return tableFor(
     { output, format },
     columns.toSpliced(extra, 1),
@@ -131,17 +131,32 @@ export function tableWithText(
   columns: readonly Column[],
   rows: Rows,
 ): string {
-  return format === 'wide' ? table(columns, rows, output.paint) : folded(columns, rows, output)
+  if (format === 'wide') return table(columns, rows, output.paint)
+  return folded(output, { columns, kept: columns.length - 1 }, rows)
 }
 
 const GAP = '  '
 const INDENT = '    '
 
-/** A cell that is wider than its column ends its line, and the row goes on below, each cell under its title. */
-function folded(columns: readonly Column[], given: Rows, output: Output): string {
+/**
+ * A cell that is wider than its column ends its line, and the row goes on below, each cell under its title.
+ * Only the first `kept` columns take room for their cells.
+ */
+function folded(
+  output: Output,
+  {
+    columns,
+    kept = columns.length,
+  }: { readonly columns: readonly Column[]; readonly kept?: number },
+  given: Rows,
+): string {
   const width = output.columns ?? LINE_WIDTH
   const rows = given.map((row) => row.map(oneLine))
-  const widths = narrowed(columns, rows, width)
+  const widths = narrowed(
+    columns,
+    rows.map((row) => row.slice(0, kept)),
+    width,
+  )
   const linesOf = (cells: readonly string[]): string[] => {
     const lines = ['']
     let start = 0
@@ -162,12 +177,13 @@ function folded(columns: readonly Column[], given: Rows, output: Output): string
   return [...head, ...rows.flatMap(linesOf)].join('\n')
 }
 
-/** The widest column gives up its longest cells until the titles fit. The last one has the rest of the line. */
+/** The widest column gives up its longest cells until all fit. */
 function narrowed(columns: readonly Column[], rows: Rows, width: number): number[] {
   // Each column has the widths that it may take, the widest last.
-  const choices = columns.map(({ title, right = false }, at) => {
-    const cells = at === columns.length - 1 && !right ? [] : rows.map((row) => row[at] ?? '')
-    const longer = cells.map(visibleLength).filter((length) => length > title.length)
+  const choices = columns.map(({ title }, at) => {
+    const longer = rows
+      .map((row) => visibleLength(row[at] ?? ''))
+      .filter((length) => length > title.length)
     return [...new Set([title.length, ...longer])].sort((one, other) => one - other)
   })
   const widthOf = (choice: readonly number[]): number => choice.at(-1) ?? 0

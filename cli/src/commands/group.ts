@@ -76,7 +76,7 @@ export async function groupDescribe(
     { title: 'COMMITTED', right: true },
     { title: 'END', right: true },
     { title: 'LAG', right: true },
-    { title: 'MEMBER' },
+    { title: 'MEMBER', isExtra: true },
     { title: 'CLIENT' },
     { title: 'HOST' },
   ]
