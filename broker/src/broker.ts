@@ -4,7 +4,7 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { type admin, type InternalTls, openInternalTls, PLAIN } from '@robust/proto'
+import { type admin, type InternalTls, openInternalTls, PLAIN, updateIssuers } from '@robust/proto'
 import { openStorage, type StorageAdapter } from '@robust/storage-adapters'
 import { startAdminHttp } from './admin-http.ts'
 import { Administration } from './administration.ts'
@@ -357,6 +357,7 @@ function assembleCluster(parts: Parts): Cluster {
     report: () => runtime.report(),
     onReregistered: () => rejoin({ ...services, ...owners, mesh, shards, messaging, log }, router),
     onRenewed: () => messaging.renewed(),
+    onMembers: (addresses) => updateIssuers(config.internalTls.directory, addresses),
     onTrouble: troubleTeller(log),
     security: tls?.towards('placement'),
     ...calls,

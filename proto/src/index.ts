@@ -100,7 +100,7 @@ export {
 } from './tls/internal-tls.ts'
 export { enroll, type JoinToken, readToken, writeToken } from './tls/join.ts'
 export { type OnRefused, seldom } from './tls/refusals.ts'
-export { extendCertificate, isRenewalDue, keepIssuers, renewHere } from './tls/renewal.ts'
+export { extendCertificate, isRenewalDue, issuersIn, keepIssuers, renewHere, updateIssuers } from './tls/renewal.ts'
 export {
   isTopicSetting,
   refusalOfTopic,

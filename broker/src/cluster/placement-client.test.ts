@@ -14,13 +14,13 @@ afterEach(() => {
 })
 
 /** A leader that lets everybody in, and may fall silent. */
-async function startLeader(takesLink = false) {
+async function startLeader(takesLink = false, placementAddresses: string[] = []) {
   const seen = { registrations: 0, heartbeats: 0, onLink: 0 }
   const leader = { isSilent: false, cutsLinks: false }
   const unanswered: Link[] = []
   const server = new Server()
   const index = 1
-  const told = { leaseTtlMs: LEASE_MS, registered: true, placementAddresses: [], takesLink }
+  const told = { leaseTtlMs: LEASE_MS, registered: true, placementAddresses, takesLink }
   const reply = { ...told, metadataIndex: index, placementTerm: 1 }
   const implementation: Partial<placement.PlacementServer> = {
     register: (_call, done) => {
@@ -59,7 +59,7 @@ async function startLeader(takesLink = false) {
   return { address: `127.0.0.1:${port.port}`, seen, leader, unanswered }
 }
 
-async function startClient(address: string): Promise<PlacementClient> {
+async function startClient(address: string, onMembers = vi.fn()): Promise<PlacementClient> {
   const place = { nodeId: 'b', incarnation: 'b1', version: '0', grpcAddress: 'x:1' }
   const client = new PlacementClient({
     addresses: [address],
@@ -68,12 +68,24 @@ async function startClient(address: string): Promise<PlacementClient> {
     report: () => placement.RuntimeReport.fromPartial({}),
     onReregistered: () => undefined,
     onRenewed: () => undefined,
+    onMembers,
     onTrouble: () => undefined,
   })
   cleanups.push(() => client.stop())
   await client.start()
   return client
 }
+
+it('PlacementClient tells once of members that it was not given', async () => {
+  const members: string[] = []
+  const { address, seen } = await startLeader(false, members)
+  const onMembers = vi.fn()
+  await startClient(address, onMembers)
+  members.push(address, 'later:1')
+  const before = seen.heartbeats
+  await expect.poll(() => seen.heartbeats, { timeout: 20_000 }).toBeGreaterThan(before + 2)
+  expect(onMembers.mock.calls).toEqual([[members]])
+}, 60_000)
 
 describe('PlacementClient with a leader that takes heartbeats on a link', () => {
   const PATIENT = { timeout: 20_000 }

@@ -22,6 +22,8 @@ export interface PlacementClientOptions {
   readonly onReregistered: () => void
   /** A heartbeat was answered: the registration holds, and has held all the time. */
   readonly onRenewed: () => void
+  /** The Placement Center has nodes that were not known. */
+  readonly onMembers: (addresses: readonly string[]) => void
   readonly onTrouble: (address: string, error: Error) => void
   readonly observer?: CallObserver
   /** Gets the heartbeats that go over the link, under the names that they have as calls. */
@@ -312,6 +314,7 @@ export class PlacementClient {
     const wanted = new Set([...members, ...this.#options.addresses])
     if (wanted.size === this.#addresses.length && this.#addresses.every((each) => wanted.has(each)))
       return
+    this.#options.onMembers(members)
     const kept = this.#addresses.filter((address) => members.includes(address))
     this.#addresses = [...new Set([...kept, ...wanted])]
     for (const [address, client] of this.#clients) {

@@ -1,7 +1,7 @@
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { InternalTls } from '@robust/proto'
+import { InternalTls, keepIssuers, updateIssuers, writeToken } from '@robust/proto'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { prepareNode } from './joining.ts'
 
@@ -44,6 +44,17 @@ test.each([
   const args = ['--data', data, ...flags]
   expect(await prepare(...args)).toEqual({ args })
   expect(readdirSync(data)).toEqual([])
+})
+
+test('a broker that starts again knows the Placement Center nodes that came after its token', async () => {
+  const secrets = { id: 'i', secret: 's', authority: 'a' }
+  const token = writeToken({ ...secrets, role: 'broker', placement: ['first:1'] })
+  writeFileSync(join(data, 'tls.crt'), '')
+  keepIssuers(data, ['first:1'])
+  updateIssuers(data, ['second:1', 'third:1'])
+  const flags = ['--internal-tls', data, '--join', token]
+  const { args } = await prepareNode('broker', flags, () => undefined)
+  expect(args.join(' ')).toContain('--placement second:1,third:1,first:1')
 })
 
 test('what is no token, or cannot be reached, is refused', async () => {

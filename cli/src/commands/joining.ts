@@ -15,6 +15,7 @@ import {
   isEveryInterface,
   isLoopbackInterface,
   issueCertificate,
+  issuersIn,
   type JoinToken,
   keepCertificate,
   type PeerRole,
@@ -101,7 +102,8 @@ async function joinCluster(role: NodeRole, { args, token, tell }: Joining): Prom
     await enrollBy(token, node, folder)
     tell(`${node} has joined; its certificates are in ${folder}\n`)
   }
-  const addresses = token.placement.join(',')
+  // The token may name only a node that is away by now.
+  const addresses = [...new Set([...issuersIn(folder), ...token.placement])].join(',')
   const rest = withoutFlag(args, '--join')
   const given = new Set(rest.map((arg) => arg.replace(/=.*/, '')))
   const known: Readonly<Record<string, string | undefined>> = {

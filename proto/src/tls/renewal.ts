@@ -18,6 +18,21 @@ export function keepIssuers(folder: string, addresses: readonly string[]): void 
   replaceFile(join(folder, ISSUERS), `${addresses.join('\n')}\n`)
 }
 
+/** Empty: the folder names none. */
+export function issuersIn(folder: string): readonly string[] {
+  const path = join(folder, ISSUERS)
+  return existsSync(path) ? (readFileSync(path, 'utf8').match(/\S+/g) ?? []) : []
+}
+
+/** A node that has joined keeps up with the members, since its token names only those of its time. Never throws. */
+export function updateIssuers(folder: string | undefined, addresses: readonly string[]): void {
+  try {
+    if (folder !== undefined && issuersIn(folder).length > 0) keepIssuers(folder, addresses)
+  } catch {
+    // The folder is read-only or its disk is full, and the addresses of before stay.
+  }
+}
+
 /** Whether the certificate in the folder is past half of its life. Certificates of other issuers are theirs to renew. */
 export function isRenewalDue(folder: string): boolean {
   const { issuer, validFrom, validTo } = certificateIn(folder)
@@ -46,10 +61,8 @@ export async function renewHere(folder: string, authority: KeyPair): Promise<voi
 
 /** Asks the Placement Center's nodes in turn. Rejects with their reasons. */
 export async function renewThere(folder: string, credentials: ChannelCredentials): Promise<void> {
-  const path = join(folder, ISSUERS)
-  const addresses = existsSync(path) ? (readFileSync(path, 'utf8').match(/\S+/g) ?? []) : []
   const reasons: string[] = []
-  for (const address of addresses) {
+  for (const address of issuersIn(folder)) {
     try {
       const { certificate, placementAddresses } = await ask(address, credentials)
       replace(folder, certificate)
@@ -59,7 +72,7 @@ export async function renewThere(folder: string, credentials: ChannelCredentials
       reasons.push(`${address}: ${(error as Error).message}`)
     }
   }
-  throw new Error(reasons.join('; ') || `${path} names no Placement Center node`)
+  throw new Error(reasons.join('; ') || `${join(folder, ISSUERS)} names no Placement Center node`)
 }
 
 function ask(address: string, credentials: ChannelCredentials): Promise<RenewCertificateReply> {
