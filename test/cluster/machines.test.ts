@@ -116,6 +116,11 @@ describe.skipIf(obstacle !== undefined)('three machines', () => {
     await Promise.all([subscriber?.end(), publisher?.end()])
   })
 
+  test('have brokers that keep all addresses of the Placement Center for their next start', async () => {
+    const kept = () => readFileSync(join(directory, 'm1/broker/tls/issuers'), 'utf8').match(/\S+/g)
+    await expect.poll(kept, SOON).toHaveLength(3)
+  })
+
   test('tell who joined by which token, and take none twice', async () => {
     const { stdout } = await robust('cluster', 'events', '--detail', '--limit', '0', '-o', 'json')
     const enrolled = JSON.parse(stdout).filter(
@@ -129,6 +134,10 @@ describe.skipIf(obstacle !== undefined)('three machines', () => {
       runRobust(`${home}-${as}`, ['context', 'add', 'prod', '--join', token])
     expect(await add('ann')).toMatchObject({ code: 0 })
     expect((await runRobust(`${home}-ann`, ['topic', 'list'])).code).toBe(0)
+    const stats = ['storage', 'stats', `robust://${net.address('m1')}:1778`]
+    expect(await runRobust(`${home}-ann`, stats)).toMatchObject({ code: 0 })
+    expect((await runRobust(`${home}-ann`, ['cluster', 'list', '-o', 'json'])).stdout).toBe('[]\n')
+    expect((await runRobust(`${home}-ann`, ['cluster', 'heal'])).stderr).toContain('other machines')
     expect((await add('eve')).stderr).toContain('error[BAD_CERTIFICATE]')
   })
 

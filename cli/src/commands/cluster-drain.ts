@@ -52,7 +52,9 @@ export async function drainNode(
   if (format === 'json') output.json({ node: wanted, moved: shards, clients })
   else {
     output.print(`${wanted} has no shard and no client any more; ${shards} shards were moved`)
-    output.print(`to stop it: ${command} cluster kill ${wanted} --signal SIGTERM`)
+    const isOurs = state.nodes.some(({ name }) => name === wanted)
+    const stop = isOurs ? `${command} cluster kill ${wanted} --signal SIGTERM` : 'send its process SIGTERM'
+    output.print(`to stop it: ${stop}`)
     output.print(`to use it again: ${command} cluster undrain ${wanted}`)
   }
   return exitCodes.ok

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { noteAction } from '../clients.ts'
 import { placementOf } from '../cluster/launch.ts'
 import type { ClusterState } from '../cluster/state.ts'
-import { type Context, requireCluster } from '../context.ts'
+import { type Context, requireOwnCluster } from '../context.ts'
 import { usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { ANY, type LinkRule, NO_RULE } from '../network/link-rules.ts'
@@ -38,7 +38,7 @@ export async function partition(
   wanted: string,
   options: PartitionOptions,
 ): Promise<number> {
-  const state = requireCluster(context, options.name)
+  const state = requireOwnCluster(context, options.name)
   const side = await namesOf(state, wanted)
   const others = state.nodes
     .filter(({ name, role }) => role !== 'network' && !side.includes(name))
@@ -68,7 +68,7 @@ export async function partition(
 
 /** Shows what holds, or adds a rule. */
 export async function disturb(context: Context, options: NetOptions): Promise<number> {
-  const state = requireCluster(context, options.name)
+  const state = requireOwnCluster(context, options.name)
   const rules = await askNetwork(state, 'GET /rules')
   const { delay = 0, jitter = 0, loss = 0 } = options
   if (delay + jitter + loss === 0) {
@@ -88,7 +88,7 @@ export async function disturb(context: Context, options: NetOptions): Promise<nu
 }
 
 export async function heal(context: Context, options: { name?: string }): Promise<number> {
-  const state = requireCluster(context, options.name)
+  const state = requireOwnCluster(context, options.name)
   await askNetwork(state, 'PUT /rules', [])
   await tell(state, 'you healed every link')
   report(context, [], 'every link is whole')

@@ -10,6 +10,7 @@ export function clusterList({ store, output, format }: Context): number {
   const clusters = store
     .list()
     .flatMap((name) => store.read(name) ?? [])
+    .filter(({ isElsewhere }) => isElsewhere !== true)
     .map((state) => describe(state, current))
   if (format === 'json') {
     output.json(clusters)

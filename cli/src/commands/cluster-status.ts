@@ -123,7 +123,7 @@ function formatHead(view: ClusterView, paint: Paint): string {
     ...view.reasons.map((reason) => ['', `- ${reason}`]),
     ['placement', leader],
     ['shards', `${shards.open} of ${shards.total} open${loss}`],
-    ['storage', `${storage.url} ${serves}`],
+    ['storage', `${storage.url} ${serves}`.trimStart()],
     ...wrapped(storage.promise ?? '', LINE_WIDTH - TITLE_WIDTH).map((text) => ['', text]),
   ]
   return lines

@@ -30,7 +30,11 @@ export async function withStorage(
   const owner = clusters.find(
     (state) => storageFor(state) === url && state.nodes.some(({ pid }) => pid !== null),
   )
-  if (owner !== undefined) actFor(owner)
+  // A context need not know where its storage is.
+  const current = clusters.find(({ name, isElsewhere }) => name === store.current && isElsewhere)
+  const isItsOwn = current?.storageUrl === '' || current?.storageUrl === url
+  const meant = owner ?? (isItsOwn && url.startsWith('robust:') ? current : undefined)
+  if (meant !== undefined) actFor(meant)
   const logger = {
     info: () => undefined,
     warn: (_fields: object, message: string) => output.progress(message),

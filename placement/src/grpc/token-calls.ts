@@ -64,7 +64,7 @@ export async function createToken(
   await proposer.propose({ kind: 'change-resources', changes, by })
   const named = nodeId === '' ? role : `${role} ${nodeId}`
   const until = new Date(untilMs).toISOString()
-  const reason = `for a ${named}, until ${until}${by === '' ? '' : `, by ${by}`}`
+  const reason = `a token to join as ${named} was made, good until ${until}${by === '' ? '' : `, by ${by}`}`
   await tell(options, { kind: 'TokenCreated', subject: id, reason })
   const placementAddresses = memberAddresses(raft)
   return { id, secret, authority: digestOf(bytesOf(authority.certificate)), placementAddresses }
@@ -102,7 +102,7 @@ export async function enroll(
   const result = await proposer.propose({ kind: 'change-resources', changes, by: nodeId })
   // Two came with it at once.
   if (result.kind !== 'changed') throw invalid('the token was used')
-  const reason = `as a ${token.role}, by token ${tokenId}`
+  const reason = `was let in as ${token.role}, by token ${tokenId}`
   await tell(options, { kind: 'NodeEnrolled', subject: nodeId, reason })
   return {
     certificate,
