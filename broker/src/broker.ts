@@ -415,10 +415,9 @@ function assembleCluster(parts: Parts): Cluster {
     transactions.changed()
   }
   const bridges: Bridges = composeBridges({ ...services, config, metadata, hosted, messaging, log })
-  const register = () => placement.start()
   const served = { metadata, placement, mesh, shards, messaging, queues, runtime, hosted, topics }
-  const others = { losses, bridges, ...latencies, transactions, log }
-  return { ...services, ...served, ...others, ...exchanges, tracer, register }
+  const others = { losses, bridges, ...latencies, transactions, tracer, log }
+  return { ...services, ...served, ...others, ...exchanges, register: () => placement.start() }
 }
 
 function measureTimes() {

@@ -100,7 +100,14 @@ export {
 } from './tls/internal-tls.ts'
 export { enroll, type JoinToken, readToken, writeToken } from './tls/join.ts'
 export { type OnRefused, seldom } from './tls/refusals.ts'
-export { extendCertificate, isRenewalDue, issuersIn, keepIssuers, renewHere, updateIssuers } from './tls/renewal.ts'
+export {
+  extendCertificate,
+  isRenewalDue,
+  issuersIn,
+  keepIssuers,
+  renewHere,
+  updateIssuers,
+} from './tls/renewal.ts'
 export {
   isTopicSetting,
   refusalOfTopic,

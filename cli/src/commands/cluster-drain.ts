@@ -53,7 +53,9 @@ export async function drainNode(
   else {
     output.print(`${wanted} has no shard and no client any more; ${shards} shards were moved`)
     const isOurs = state.nodes.some(({ name }) => name === wanted)
-    const stop = isOurs ? `${command} cluster kill ${wanted} --signal SIGTERM` : 'send its process SIGTERM'
+    const stop = isOurs
+      ? `${command} cluster kill ${wanted} --signal SIGTERM`
+      : 'send its process SIGTERM'
     output.print(`to stop it: ${stop}`)
     output.print(`to use it again: ${command} cluster undrain ${wanted}`)
   }
