@@ -9,6 +9,7 @@ export async function connectAmqp({ servers, credentials }: ClientOptions): Prom
   const connection = new Connection({
     hosts: servers.map(({ host, port }) => `${host}:${port}`),
     acquireTimeout: CONNECT_MS,
+    noDelay: true,
     username: credentials?.user ?? 'guest',
     password: credentials?.password ?? 'guest',
   })

@@ -1,4 +1,5 @@
 /** MQTT 5.0, with QoS 1. */
+import type { Socket } from 'node:net'
 import mqtt, { type IPublishPacket } from 'mqtt'
 import { type ClientOptions, firstListening, type MessageClient, textHeaders } from './client.ts'
 
@@ -16,6 +17,9 @@ export async function connectMqtt(options: ClientOptions): Promise<MessageClient
     reconnectPeriod: 0,
     ...(credentials && { username: credentials.user, password: credentials.password }),
   })
+  // A publish that follows an acknowledgement would wait 40 ms for TCP, and `robust bench` would blame the broker.
+  const socket = client.stream as Socket
+  socket.setNoDelay(true)
   // It would connect again for ever, whatever the reason is.
   const lost = new Promise<never>((_resolve, reject) => {
     client.once('close', () => reject(new Error('the broker has closed the connection')))
