@@ -262,6 +262,14 @@ describe('robust server start', () => {
     await expect.poll(first.output).toContain('mqtt')
     await expect.poll(ready).toBe(true)
     await mosquittoPub(mqttPort, '-q', '1', '-r', '-t', 'kept', '-m', 'over a restart')
+    // Its lease has a timer, which must not keep the process.
+    const taker = robust(home, 'sub', 'leased', '--as', 'rocketmq', '--count', '1')
+    const taken = async () => {
+      await runRobust(home, ['pub', 'leased', 'hi', '--as', 'rocketmq'])
+      return taker.output()
+    }
+    await expect.poll(taken, { timeout: 30_000 }).toContain('leased  hi')
+    await taker.exited
     first.child.kill('SIGTERM')
     expect(await first.exited).toBe(0)
     const second = start()

@@ -77,6 +77,8 @@ export async function startServer(
   // A drain that hangs must not keep the process: what it acknowledged is stored already.
   setTimeout(() => context.exit(exitCodes.internal), STOP_TIMEOUT_MS).unref()
   await running.stop()
+  // A timer that is left, such as that of a message's lease, would keep the process until the limit above.
+  context.exit(exitCodes.ok)
   return exitCodes.ok
 }
 
