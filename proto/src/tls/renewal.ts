@@ -27,7 +27,8 @@ export function issuersIn(folder: string): readonly string[] {
 /** A node that has joined keeps up with the members, since its token names only those of its time. Never throws. */
 export function updateIssuers(folder: string | undefined, addresses: readonly string[]): void {
   try {
-    if (folder !== undefined && issuersIn(folder).length > 0) keepIssuers(folder, addresses)
+    if (folder === undefined || addresses.length === 0) return
+    if (issuersIn(folder).length > 0) keepIssuers(folder, addresses)
   } catch {
     // The folder is read-only or its disk is full, and the addresses of before stay.
   }
