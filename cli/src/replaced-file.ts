@@ -1,6 +1,8 @@
 /** Replaces a file by a command's output. The name must not be a device or a folder of this machine. */
 import { randomUUID } from 'node:crypto'
-import { open, rename, rm, stat } from 'node:fs/promises'
+import { constants } from 'node:fs'
+import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises'
+import { createStaging } from '@robust/storage-adapters'
 import { CliError } from './errors.ts'
 import { exitCodes } from './exit-codes.ts'
 
@@ -12,6 +14,8 @@ export async function whyNotReplaced(path: string): Promise<Error | undefined> {
 
 /** One large sync at the end would stall a storage node that shares the disk. */
 const UNSYNCED_BYTES_MAX = 1024 * 1024
+/** A commit of that node waits for the piece that the disk has. */
+const PIECE_BYTES = 256 * 1024
 
 /** Afterwards the file is there, whole and synced, or as it was before. Throws CANNOT_WRITE, and what `fill` throws. */
 export async function writeWhole<T>(
@@ -25,21 +29,61 @@ export async function writeWhole<T>(
   if (refusal !== undefined) fail(refusal)
   const unfinished = `${path}.${randomUUID()}.unfinished`
   const file = await open(unfinished, 'wx').catch(fail)
-  let unsynced = 0
+  const flags = constants.O_WRONLY | (constants.O_DIRECT ?? 0)
+  const direct = await open(unfinished, flags).catch(() => undefined)
   try {
-    const result = await fill(async (bytes) => {
-      await file.writeFile(bytes).catch(fail)
-      unsynced += bytes.byteLength
-      if (unsynced < UNSYNCED_BYTES_MAX) return
-      unsynced = 0
-      await file.datasync().catch(fail)
-    })
-    await file.sync().catch(fail)
+    const pieces = new Pieces(file, direct)
+    const result = await fill((bytes) => pieces.append(bytes).catch(fail))
+    await pieces.end().catch(fail)
     await rename(unfinished, path).catch(fail)
     return result
   } finally {
+    await direct?.close()
     await file.close()
     await rm(unfinished, { force: true })
+  }
+}
+
+/** Writes past the page cache where the file system lets it, so that a backup pushes out nothing that the cluster reads. */
+class Pieces {
+  readonly #file: FileHandle
+  readonly #direct: FileHandle | undefined
+  readonly #piece = createStaging().subarray(0, PIECE_BYTES)
+  #filled = 0
+  #position = 0
+
+  constructor(file: FileHandle, direct: FileHandle | undefined) {
+    this.#file = file
+    this.#direct = direct
+  }
+
+  /** Calls must not overlap. */
+  async append(bytes: Uint8Array): Promise<void> {
+    for (let at = 0; at < bytes.length; ) {
+      const part = bytes.subarray(at, at + PIECE_BYTES - this.#filled)
+      this.#piece.set(part, this.#filled)
+      this.#filled += part.length
+      at += part.length
+      if (this.#filled < PIECE_BYTES) return
+      await this.#write(this.#direct)
+      if (this.#position % UNSYNCED_BYTES_MAX === 0) await this.#file.datasync()
+    }
+  }
+
+  async end(): Promise<void> {
+    await this.#write(undefined)
+    await this.#file.sync()
+  }
+
+  /** A usual write takes what a direct one has left, and reports what is wrong. */
+  async #write(direct: FileHandle | undefined): Promise<void> {
+    const [piece, end, position] = [this.#piece, this.#filled, this.#position]
+    const first = await direct?.write(piece, 0, end, position).catch(() => undefined)
+    for (let at = first?.bytesWritten ?? 0; at < end; ) {
+      at += (await this.#file.write(piece, at, end - at, position + at)).bytesWritten
+    }
+    this.#position += end
+    this.#filled = 0
   }
 }
 

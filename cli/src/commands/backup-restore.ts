@@ -46,7 +46,7 @@ export async function backupRestore(
   const { output, format, store } = context
   if (options.storage === 'memory:') throw usageError('--storage memory: cannot be restored into')
   output.progress(`checking ${file} ...`)
-  const backup = { file, rate: options.rate, ...(await inspect(context, file)) }
+  const backup = { file, rate: options.rate, ...(await inspect(context, file, options.rate)) }
   if (options.metadata !== undefined) {
     return unpack(context, backup, { url: options.storage, metadata: options.metadata })
   }
@@ -157,9 +157,12 @@ async function whyKept(context: Context, state: ClusterState): Promise<string | 
   return entries > 0 ? 'it has messages or sessions' : undefined
 }
 
-async function inspect(context: Context, file: string): Promise<BackupContents> {
+/** The check writes nothing, so it may be faster by this factor. Without any limit it takes a whole core from the others. */
+const CHECK_SPEED = 4
+
+async function inspect(context: Context, file: string, rate?: number): Promise<BackupContents> {
   try {
-    return await inspectBackup(chunksOf(context, file))
+    return await inspectBackup(chunksOf(context, file, rate && rate * CHECK_SPEED))
   } catch (error) {
     if (error instanceof StorageError || error instanceof CliError) throw asStorageFailure(error)
     throw usageError(`${file} cannot be read: ${(error as Error).message}`)
