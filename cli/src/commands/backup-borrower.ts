@@ -13,10 +13,10 @@ import { towards } from '../clients.ts'
 
 /** Commits wait at the storage node while it sends a page. */
 const PAGE_BYTES = 256 * 1024
-/** Nobody waits for a page from the files, and each one costs the node a look into its database. */
+/** Nobody waits for a page from the files, and small ones cost this command more CPU. */
 const FILE_PAGE_BYTES = 1024 * 1024
 /** Brokers keep what is committed meanwhile, until they are asked again. */
-const LOAN_MS = 100
+const LOAN_MS = 250
 const CONNECT_MS = 1_000
 /** A stall is made up for by so much at most, or a burst would follow it. */
 const CATCH_UP_MS = 100
@@ -69,6 +69,8 @@ export class Borrower {
   async copy(loan: control.LentLog): Promise<number> {
     const { shard, log, copy, toOffset } = loan
     let { fromOffset } = loan
+    // The broker notices compaction during this loan, and knows nothing of places from before it.
+    this.#nearby?.forget()
     try {
       const storage = this.isAble ? await this.#open(loan) : undefined
       const endAt = performance.now() + LOAN_MS

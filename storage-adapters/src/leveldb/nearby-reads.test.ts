@@ -66,6 +66,25 @@ test.each([0, 7, 50, 133, 299, 300])(
   },
 )
 
+test('it asks once for reads that follow each other, and again when it is told to forget', async () => {
+  const { storage, writer } = await filled(await newFolder())
+  const locate = vi.spyOn(storage as Required<StorageAdapter>, 'locate')
+  const reads = await nearby(storage)
+  let fromOffset = 0
+  const goOn = async () => {
+    const page = await reads.read({ ...request, fromOffset, bytesMax: 1 })
+    fromOffset = nextOffset(page?.batches.at(-1) as Buffer)
+    return [page?.endOffset, locate.mock.calls.length]
+  }
+  expect(await goOn()).toEqual([300, 1])
+  await writer.commit(append('a', 300, 'more'))
+  expect(await goOn()).toEqual([300, 1])
+  reads.forget()
+  expect(await goOn()).toEqual([301, 2])
+  const other = await reads.read({ ...request, fromOffset, log: 'b' })
+  expect(other?.batches).toEqual([])
+})
+
 test('it leaves a file that is damaged or gone to the storage', async () => {
   const path = await newFolder()
   const { storage } = await filled(path)

@@ -9,6 +9,7 @@ import { StorageError } from '../errors.ts'
 import { nextOffset } from '../record-batch/record-batch.ts'
 import type { Located, ReadRequest, ReadResult, StorageAdapter } from '../storage-adapter.ts'
 import { loadBatches } from './batch-store.ts'
+import { describeBatchKey } from './keys.ts'
 import { OpenFiles } from './open-files.ts'
 import { unsealBatches } from './packs.ts'
 import { segmentName } from './segment-file.ts'
@@ -16,6 +17,8 @@ import { segmentsName } from './segments.ts'
 
 /** A file that is deleted takes its room on the disk for as long as it is open here. */
 const openFilesMax = 4
+/** Each question costs the node a look into its database, so it is asked about several reads at once. */
+const aheadBytes = 16 * 1024 * 1024
 
 /**
  * Tells a database from another one under the same path on another machine, even from a copy of it: LevelDB makes this file
@@ -31,6 +34,8 @@ export class NearbyReads {
   isAble = true
   readonly #storage: StorageAdapter
   #files: { readonly mark: string; readonly segments: OpenFiles } | undefined
+  /** The rest of the node's last answer, for a read that goes on where the last one has ended. */
+  #ahead: { readonly place: string; readonly located: Located } | undefined
 
   constructor(storage: StorageAdapter) {
     this.#storage = storage
@@ -39,6 +44,7 @@ export class NearbyReads {
   /**
    * Batches as the storage's `read` gives them, with their checksums checked, but maybe a pack more than `bytesMax`. Undefined:
    * ask the storage, which also knows whether a file has gone rightly or is damaged. Rejects as `read` does.
+   * Reads that follow each other show the log as it was at an earlier one of them, until `forget`.
    */
   async read(request: ReadRequest): Promise<ReadResult | undefined> {
     const located = this.isAble ? await this.#locate(request) : undefined
@@ -48,14 +54,17 @@ export class NearbyReads {
       return undefined
     }
     const { startOffset, endOffset } = located
-    const entries = located.entries.map(
-      ({ key, stored }) => [Buffer.from(key), Buffer.from(stored)] as const,
-    )
+    const entries = firstOf(located, request.bytesMax)
     try {
       const loaded = await loadBatches({ segments }, entries)
       const all = entries.flatMap(([key], at) => unsealBatches(key, loaded[at] as Buffer))
       const fromOffset = Math.max(request.fromOffset, startOffset)
       const batches = all.filter((batch) => nextOffset(batch) > fromOffset)
+      const [last, rest] = [batches.at(-1), located.entries.slice(entries.length)]
+      if (last !== undefined && rest.length > 0) {
+        const place = placeOf({ ...request, fromOffset: nextOffset(last) })
+        this.#ahead = { place, located: { ...located, entries: rest } }
+      }
       return { batches, startOffset, endOffset }
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code === 'EACCES') this.isAble = false
@@ -63,13 +72,22 @@ export class NearbyReads {
     }
   }
 
+  /** The next read asks the node. */
+  forget(): void {
+    this.#ahead = undefined
+  }
+
   stop(): void {
     this.#files?.segments.leaveAll()
   }
 
   async #locate(request: ReadRequest): Promise<Located | undefined> {
+    const ahead = this.#ahead
+    this.forget()
+    if (ahead?.place === placeOf(request)) return ahead.located
     try {
-      return await this.#storage.locate?.(request)
+      const bytesMax = Math.max(request.bytesMax, aheadBytes)
+      return await this.#storage.locate?.({ ...request, bytesMax })
     } catch (error) {
       // A node with another adapter says so, and so does one of the version before.
       if (error instanceof StorageError && error.code === 'INVALID') return undefined
@@ -85,4 +103,21 @@ export class NearbyReads {
     this.#files = { mark, segments: new OpenFiles(openFilesMax, pathOf) }
     return this.#files.segments
   }
+}
+
+function placeOf({ shard, log, fromOffset }: ReadRequest): string {
+  return `${shard} ${fromOffset} ${log}`
+}
+
+/** Entries up to the one with which their batches have so many bytes. */
+function firstOf({ entries }: Located, bytesMax: number): (readonly [Buffer, Buffer])[] {
+  const first: (readonly [Buffer, Buffer])[] = []
+  let bytes = 0
+  for (const entry of entries) {
+    const key = Buffer.from(entry.key)
+    first.push([key, Buffer.from(entry.stored)])
+    bytes += describeBatchKey(key).bytes
+    if (bytes >= bytesMax) break
+  }
+  return first
 }

@@ -87,9 +87,9 @@ class ByteSource {
       parts.push(part)
       held += part.length
     }
-    const all = parts.length === 1 ? this.#held : Buffer.concat(parts, held)
-    this.#held = all.subarray(count)
+    const last = parts.at(-1) as Buffer
+    this.#held = last.subarray(last.length - (held - count))
     this.position += count
-    return all.subarray(0, count)
+    return parts.length === 1 ? last.subarray(0, count) : Buffer.concat(parts, count)
   }
 }
