@@ -17,7 +17,7 @@ import type { Consumer } from './consumer.ts'
 import { asAmqpError, preconditionFailed } from './errors.ts'
 import { Fetcher } from './fetcher.ts'
 import { type Asked, handle, isAsked } from './handlers/index.ts'
-import { FETCHERS_MAX, MESSAGE_BYTES_MAX } from './limits.ts'
+import { BEGUN_BYTES_MAX, FETCHERS_MAX, MESSAGE_BYTES_MAX } from './limits.ts'
 import { type Delivery, deliveryOf, shortOf } from './mapping.ts'
 import { BASIC_CLASS, FrameType, METHODS, type MethodName, type MethodOf } from './packets.ts'
 import { Published, PublishReader } from './published.ts'
@@ -94,6 +94,11 @@ export class Channel {
     return this.#isClosing
   }
 
+  /** Memory of a body whose last frame has not come. */
+  get begunBytes(): number {
+    return this.#begun?.published.body.length ?? 0
+  }
+
   /** The client waits for a confirm, or for the end of a commit. */
   get owesAnswers(): boolean {
     return !this.#isClosing && (this.#committing !== undefined || this.publisher.owesConfirms)
@@ -168,7 +173,12 @@ export class Channel {
     if (filled === 0 && end - start === size) published.body = bytes.subarray(start, end)
     else {
       // One buffer for all parts: a client may send its body in frames of a byte.
-      published.body = withRoom(published.body, filled + end - start, size)
+      const before = published.body
+      published.body = withRoom(before, filled + end - start, size)
+      if (published.body !== before && this.session.begunBytes > BEGUN_BYTES_MAX) {
+        const message = `bodies that are not whole take more than ${BEGUN_BYTES_MAX} bytes`
+        throw new AmqpError('RESOURCE_ERROR', message)
+      }
       bytes.copy(published.body, filled, start, end)
     }
     begun.filled += end - start

@@ -6,6 +6,8 @@ export const FRAME_BYTES_MAX = 131_072
 export const FRAME_BYTES_MIN = 4_096
 export const HEARTBEAT_SECONDS = 60
 export const MESSAGE_BYTES_MAX = 16_777_216
+/** Each channel may be in the middle of a body; together they take at most so much memory. */
+export const BEGUN_BYTES_MAX = 268_435_456
 
 /** From the first byte to connection.open, ms. */
 export const HANDSHAKE_MS = 10_000

@@ -298,6 +298,12 @@ export class AmqpSession {
     }
   }
 
+  get begunBytes(): number {
+    let bytes = 0
+    for (const channel of this.#channels.values()) bytes += channel.begunBytes
+    return bytes
+  }
+
   get owesAnswers(): boolean {
     return [...this.#channels.values()].some((channel) => channel.owesAnswers)
   }
