@@ -207,6 +207,7 @@ function banner(
   const lines = [
     ['ready', `one process with all roles, in ${known.seconds.toFixed(1)} s (pid ${process.pid})`],
     ...Object.entries(listeners).map(([name, port]) => [name, at(port)]),
+    ['console', `${scheme}://${http}/`],
     ['http', `${scheme}://${http}/api/v1/cluster  (also /readyz, /metrics, /api/v1/openapi.json)`],
     [
       'grpc',
