@@ -1,3 +1,5 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { defineConfig } from 'vitest/config'
 
 // All generated cases follow from one seed, so that a failure belongs to the change that is tested and can be repeated.
@@ -16,6 +18,14 @@ const TIMED = [
 
 /** These are the same on every Node, and a project of their own. */
 const LONG = ['raft/src/simulation/**', '**/{fuzz,soak}.test.ts']
+
+const isMocking = (file: string): boolean =>
+  file.endsWith('.test.ts') &&
+  /\bvi\.(do)?mock\(/i.test(readFileSync(join(import.meta.dirname, file), 'utf8'))
+/** A mock misses a module that another file has loaded, and stays for the next file. */
+const MOCKING = readdirSync(join(import.meta.dirname, 'broker/src'), { recursive: true })
+  .map((file) => `broker/src/${file}`)
+  .filter(isMocking)
 
 const unit = {
   setupFiles,
@@ -46,7 +56,8 @@ export default defineConfig({
           ...unit,
           name: 'unit',
           include: [
-            '*/src/**/*.test.ts',
+            '!(broker)/src/**/*.test.ts',
+            ...MOCKING,
             'console/app/*.test.ts',
             'raft/examples/*.test.ts',
             'test/architecture/*.test.ts',
@@ -55,17 +66,17 @@ export default defineConfig({
             'test/soak/*.test.ts',
             'test/chaos/*-check.test.ts',
           ],
-          exclude: [...LONG, 'broker/src/**'],
+          exclude: LONG,
         },
       },
-      // Loading the broker takes as long as most of its test files, so they share processes. None of them may mock a module.
+      // Loading the broker takes as long as most of its test files, so they share processes.
       {
         ...source,
         test: {
           ...unit,
           name: 'unit-broker',
           include: ['broker/src/**/*.test.ts'],
-          exclude: LONG,
+          exclude: [...LONG, ...MOCKING],
           isolate: false,
         },
       },

@@ -65,7 +65,8 @@ export interface ClusterEvent {
 }
 
 export function runRobust(home: string, args: readonly string[], program = ROBUST): Promise<Ran> {
-  const env = { ...process.env, ROBUST_HOME: home, NO_COLOR: '1' }
+  // More root certificates double the start of Node, and tests start thousands of processes that need none.
+  const env = { ...process.env, ROBUST_HOME: home, NO_COLOR: '1', NODE_EXTRA_CA_CERTS: undefined }
   return new Promise((done) => {
     execFile(
       process.execPath,
