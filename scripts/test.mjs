@@ -11,14 +11,13 @@ import { bringNode24 } from './node24.mjs'
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
 const NOTHING = { passed: 0, failed: 0, skipped: 0, failures: [] }
 
-/** Runs vitest projects and counts what happened. A run that says nothing has failed. */
-function runProjects(projects, { node = process.execPath, title, files = [] }) {
+/** Runs one vitest project, or all of a pattern, and counts what happened. A run that says nothing has failed. */
+function runProject(project, { node = process.execPath, title, files = [] }) {
   process.stdout.write(`\n== ${title}\n`)
   const report = join(ROOT, '.cache/test-results', `${title.replaceAll(/\W+/g, '-')}.json`)
   mkdirSync(dirname(report), { recursive: true })
   rmSync(report, { force: true })
-  const args = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', ...files]
-  args.push(...projects.map((name) => `--project=${name}`))
+  const args = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--project', project, ...files]
   args.push('--reporter=default', '--reporter=json', `--outputFile.json=${report}`)
   const { status, signal } = spawnSync(node, args, { cwd: ROOT, stdio: 'inherit' })
   const counts = countTests(report)
@@ -90,21 +89,20 @@ function runOnNode24(unit) {
     const ci = process.env.CI === 'true'
     return ci ? { ...NOTHING, failed: 1 } : { ...NOTHING, skipped: wouldRun }
   }
-  return runProjects(['unit*'], { node, title: 'unit on Node 24', files: ON_NODE_24 })
+  return runProject('unit*', { node, title: 'unit on Node 24', files: ON_NODE_24 })
 }
 
 const here = `Node ${process.versions.node}`
-const unit = runProjects(['unit*'], { title: `unit on ${here}` })
-const simulation = runProjects(['simulation'], { title: `simulation on ${here}` })
-const endToEnd = runProjects(['end-to-end*', 'console'], {
-  title: `end-to-end and the console in Chromium on ${here}`,
-})
+const unit = runProject('unit*', { title: `unit on ${here}` })
+const simulation = runProject('simulation', { title: `simulation on ${here}` })
+const endToEnd = runProject('end-to-end*', { title: `end-to-end on ${here}` })
+const pages = runProject('console', { title: `the console in Chromium on ${here}` })
 // The rest of them is `npm run test:chaos`.
-const containers = runProjects(['chaos'], {
+const containers = runProject('chaos', {
   title: `containers on ${here}`,
   files: ['test/containers/scenario.test.ts'],
 })
-const parts = [unit, simulation, endToEnd, containers, runOnNode24(unit)]
+const parts = [unit, simulation, endToEnd, pages, containers, runOnNode24(unit)]
 for (const failure of parts.flatMap(({ failures }) => failures)) {
   process.stdout.write(`\nFAILED ${failure}\n`)
 }
