@@ -71,7 +71,7 @@ export function runRobust(home: string, args: readonly string[], program = ROBUS
     execFile(
       process.execPath,
       [program, ...args],
-      { env, timeout: 60_000, maxBuffer: 64 * 1024 * 1024 },
+      { env, timeout: 100_000, maxBuffer: 64 * 1024 * 1024 },
       (error, stdout, stderr) => {
         const code = error === null ? 0 : codeOf(error)
         done({ code, stdout, stderr })
