@@ -151,6 +151,8 @@ export function subscriptionsFor(
     : subscriptions
 }
 
+type Times = Pick<Message, 'timestampMs' | 'expiresAtMs'>
+
 /** A message whose bytes are its own: it may be kept for as long as it is wanted. */
 class OwnMessage implements Message {
   readonly address: string
@@ -164,7 +166,11 @@ class OwnMessage implements Message {
   readonly publisher: string
   readonly token: string
 
-  constructor(message: Message, as: Pick<Message, 'address' | 'qos' | 'retain'>) {
+  constructor(
+    message: Message,
+    as: Pick<Message, 'address' | 'qos' | 'retain'>,
+    times: Times = message,
+  ) {
     const own = message instanceof OwnMessage ? message : message.ownBytes?.()
     this.address = as.address
     this.qos = as.qos
@@ -172,8 +178,8 @@ class OwnMessage implements Message {
     this.payload = own?.payload ?? ownBytes(message.payload)
     this.protocol = message.protocol
     this.properties = own?.properties ?? ownBytes(message.properties)
-    this.timestampMs = message.timestampMs
-    this.expiresAtMs = message.expiresAtMs
+    this.timestampMs = times.timestampMs
+    this.expiresAtMs = times.expiresAtMs
     this.publisher = message.publisher
     this.token = message.token
   }
@@ -196,6 +202,11 @@ export function withoutAddress(message: Message): Message {
   if (message instanceof OwnMessage && message.address === '') return message
   const { qos, retain } = message
   return new OwnMessage(message, { address: '', qos, retain })
+}
+
+/** Does the same as `ownCopy`, with other times. */
+export function withTimes(message: Message, times: Times): Message {
+  return new OwnMessage(message, message, times)
 }
 
 /** The message as one subscriber gets it. Spreading would miss the getters of a protocol's own message. */

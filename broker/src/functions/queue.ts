@@ -15,8 +15,8 @@ import {
   numberHeader,
   recordBytes,
   textHeader,
+  withHeader,
   withHeaders,
-  withNewHeader,
 } from '../core/queues/headers.ts'
 import type { QueueCounts } from '../core/queues/hosted-queues.ts'
 import type {
@@ -499,7 +499,8 @@ export class Queue {
     if (key !== undefined && !(isPromised && headerOf(record, HEADER.movedFrom))) {
       store.write(store.deduplication.remember(key.id, { messageId, sequence }, nowMs + key.ms))
     }
-    const named = own === undefined ? withNewHeader(record, HEADER.messageId, messageId) : record
+    const named =
+      own === undefined ? withHeader(record, [HEADER.messageId, Buffer.from(messageId)]) : record
     const stored =
       policy.order === 'group' ? withHeaders(named, { [HEADER.sequence]: String(sequence) }) : named
     const handle = this.#store(stored, verdict === 'dead-letter')

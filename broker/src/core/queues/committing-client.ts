@@ -5,7 +5,7 @@ import { type Message, withAddress } from '../message.ts'
 import type { Router } from '../router.ts'
 import { type CommitPlan, encodePlan, fits } from './commit-plan.ts'
 import type { CommitRequest, CommitResult, Committing } from './committing.ts'
-import { HEADER, textHeader, withHeaders } from './headers.ts'
+import { HEADER, textHeader, withHeader, withHeaders } from './headers.ts'
 import type { QueueReply, QueueRequest, Received } from './queue-requests.ts'
 import { knownAtOf, type QueueTable } from './queue-table.ts'
 import type { SettlementAction } from './receipt.ts'
@@ -63,7 +63,8 @@ export class CommittingClient implements Committing {
     for (const [at, { message, routing }] of messages.entries()) {
       const [address = ''] = routing.addresses
       const own = this.#options.recordOf(withAddress(message, address))
-      const record = withHeaders(own, { [HEADER.movedFrom]: `${id}/${at}` })
+      // An owner of the version before knows a repeated transaction only by the names of its messages.
+      const record = withHeader(own, [HEADER.movedFrom, Buffer.from(`${id}/${at}`)])
       for (const { queue, delayMs = 0 } of this.#queuesOf(routing)) {
         listIn(sends, queue).push(this.#recordFor(queue, record, delayMs))
       }

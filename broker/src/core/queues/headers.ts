@@ -84,10 +84,12 @@ export function withHeaders<R extends NewRecord>(
   return { ...record, headers }
 }
 
-/** A cheaper `withHeaders`, for a header that the record does not have. */
-export function withNewHeader(record: NewRecord, name: string, text: string): NewRecord {
-  const { timestamp, key, value, headers } = record
-  return { timestamp, key, value, headers: [...headers, [name, Buffer.from(text)]] }
+/** A cheaper `withHeaders`, for one header. */
+export function withHeader(record: NewRecord, header: RecordHeader): NewRecord {
+  const { timestamp, key, value } = record
+  const headers = record.headers.filter((other) => other[0] !== header[0])
+  headers.push(header)
+  return { timestamp, key, value, headers }
 }
 
 /**

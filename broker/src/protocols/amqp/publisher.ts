@@ -8,6 +8,7 @@ import {
   ownCopy,
   type PublishConfirm,
   type PublishOutcome,
+  withTimes,
 } from '../../core/message.ts'
 import { actionOf } from '../../core/queues/consuming.ts'
 import type { Channel, Settlement } from './channel.ts'
@@ -372,11 +373,10 @@ function isToReplies({ exchange, routingKey }: Destination): boolean {
 /** A time to live counts from the commit, or a slow transaction would commit messages that have expired. */
 function sentAt(own: Message, nowMs: number): Message {
   const { timestampMs, expiresAtMs } = own
-  return {
-    ...own,
+  return withTimes(own, {
     timestampMs: nowMs,
     expiresAtMs: expiresAtMs && expiresAtMs + nowMs - timestampMs,
-  }
+  })
 }
 
 function tooLarge(): AmqpError {

@@ -359,14 +359,24 @@ type Headers = [name: string, value: Uint8Array][]
 /** The few of `sharedHeaders` that queues go by. */
 export function queueHeaders(native: Uint8Array): Headers {
   if (latest?.native === native) return latest.headers
-  const parts = split(native)
-  const { header, properties, applicationProperties } = readingOf(parts)
-  const headers = ruling(parts.dueAtMs, header, properties)
-  const id = parts.kept.includes(DEDUPLICATION_ID)
-    ? applicationProperties().get(HEADER.deduplicationId)
-    : undefined
+  const bytes = asBuffer(native)
+  const start = headerAt(bytes)
+  const end = start + bytes.readUInt16BE(1)
+  const header = headerIn(bytes, start === end ? undefined : { start, end })
+  const keptBytes = bytes.readUInt32BE(3)
+  const kept = keptBytes === 0 ? NO_BYTES : bytes.subarray(end, end + keptBytes)
+  const { properties, applicationProperties } = sectionsOf(kept)
+  const headers = ruling(bytes.readDoubleBE(8), header, propertiesIn(kept, properties))
+  const mayHaveId = applicationProperties !== undefined && kept.includes(DEDUPLICATION_ID)
+  const id = mayHaveId ? mapIn(kept, applicationProperties).get(HEADER.deduplicationId) : undefined
   addTo(headers, HEADER.deduplicationId, id && bytesOf(id))
   return headers
+}
+
+/** The header comes behind exchange and routing key. */
+function headerAt(native: Buffer): number {
+  const exchangeEnd = HEAD_BYTES + 1 + (native[HEAD_BYTES] as number)
+  return exchangeEnd + 1 + (native[exchangeEnd] as number)
 }
 
 function ruling(
@@ -630,8 +640,7 @@ export function withLeftAnnotations(
 /** Everything before the payload lies together, as it came. */
 function unchanged(properties: Uint8Array, payload: Buffer): Pieces {
   const native = asBuffer(properties)
-  const exchangeEnd = HEAD_BYTES + 1 + (native[HEAD_BYTES] as number)
-  const start = exchangeEnd + 1 + (native[exchangeEnd] as number)
+  const start = headerAt(native)
   const end = start + native.readUInt16BE(1) + native.readUInt32BE(3) + (native[7] as number)
   const before = native.subarray(start, end)
   return end === native.length ? [before, payload] : [before, payload, native.subarray(end)]

@@ -3,7 +3,7 @@
  * of it has happened, or nothing. [AMQP 1.0 part 4]
  */
 import type { Routing } from '../../core/exchanges/exchanges.ts'
-import { type Message, ownCopy } from '../../core/message.ts'
+import { type Message, ownCopy, withTimes } from '../../core/message.ts'
 import type { Timer } from '../../core/ports/clock.ts'
 import { actionOf } from '../../core/queues/consuming.ts'
 import type { Received } from '../../core/queues/queue-requests.ts'
@@ -21,7 +21,7 @@ import type { DeliveringLink } from './session.ts'
 
 interface Settled {
   readonly link: DeliveringLink
-  readonly messages: readonly Received[]
+  readonly messages: Received[]
   readonly outcome: Composite
 }
 
@@ -77,7 +77,11 @@ export class Transaction {
   }
 
   settle(link: DeliveringLink, messages: readonly Received[], outcome: Composite): void {
-    this.#settled.push({ link, messages, outcome })
+    const last = this.#settled.at(-1)
+    // Clients settle one message at a time, and the queue is told of all in a row at once.
+    if (last?.link === link && last.outcome === outcome) {
+      for (const message of messages) last.messages.push(message)
+    } else this.#settled.push({ link, messages: [...messages], outcome })
     this.#grow(messages.length)
   }
 
@@ -109,7 +113,7 @@ export class Transaction {
     const nowMs = clock.wallMs()
     // A queue's time to live counts from now; the message's own from when it was sent. [Jakarta Messaging 3.1 section 7.8]
     const messages = this.#messages.map(({ message, routing }) => ({
-      message: { ...message, timestampMs: nowMs },
+      message: withTimes(message, { timestampMs: nowMs, expiresAtMs: message.expiresAtMs }),
       routing,
     }))
     const settled = this.#settled.flatMap(({ messages: some, outcome }) =>

@@ -102,28 +102,46 @@ describe('sectionsOf', () => {
   })
 })
 
-test('readPlainTransfer reads what readComposite reads or nothing, whichever byte of a transfer is changed', () => {
-  const whole = Buffer.concat([
-    Buffer.from('005314c00f075201700000ffffa0010943414240', 'hex'),
-    Buffer.alloc(32),
-  ])
-  expect(readPlainTransfer(new ByteReader(whole))).toMatchObject({
-    handle: 1,
-    deliveryId: 65_535,
-    settled: true,
-  })
-  for (let change = 0; change < 20 * 256; change++) {
-    const bytes = Buffer.from(whole)
-    bytes[change >> 8] = change & 0xff
-    const [quick, general] = [new ByteReader(bytes), new ByteReader(bytes)]
-    const read = unlessSpoiled(() => readPlainTransfer(quick) ?? readComposite(quick))
-    const expected = unlessSpoiled(() => readComposite(general))
-    // A field of another type that says false is taken for one that is absent.
-    if (expected === undefined) continue
-    const usual = { settled: false, more: false, messageFormat: 0 }
-    expect({ ...usual, ...read }).toEqual({ ...usual, ...expected })
-    expect(quick.position).toBe(general.position)
-  }
+test.each([
+  ['a transfer', '005314c00f075201700000ffffa0010943414240', undefined],
+  [
+    'one in a transaction',
+    '005314c01a095201700000ffffa0010943414240005334c00501a002070742',
+    { name: 'transactionalState', txnId: Buffer.of(7, 7) },
+  ],
+])(
+  'readPlainTransfer reads what readComposite reads or nothing, whichever byte of %s is changed',
+  (_name, hex, state) => {
+    const whole = Buffer.concat([Buffer.from(hex, 'hex'), Buffer.alloc(32)])
+    expect(readPlainTransfer(new ByteReader(whole))).toMatchObject({
+      handle: 1,
+      deliveryId: 65_535,
+      settled: true,
+      state,
+    })
+    for (let change = 0; change < (hex.length / 2) * 256; change++) {
+      const bytes = Buffer.from(whole)
+      bytes[change >> 8] = change & 0xff
+      const [quick, general] = [new ByteReader(bytes), new ByteReader(bytes)]
+      const read = unlessSpoiled(() => readPlainTransfer(quick) ?? readComposite(quick))
+      const expected = unlessSpoiled(() => readComposite(general))
+      // A field of another type that says false is taken for one that is absent.
+      if (expected === undefined) continue
+      const usual = { settled: false, more: false, resume: false, messageFormat: 0 }
+      expect({ ...usual, ...read }).toEqual({ ...usual, ...expected })
+      expect(quick.position).toBe(general.position)
+    }
+  },
+)
+
+test('a header that differs from the one before in any byte is decoded anew, and a cut one is refused', () => {
+  const read = (hex: string) => readComposite(new ByteReader(Buffer.from(hex, 'hex')))
+  const usual = '005370c00402415004'
+  expect(read(usual)).toBe(read(`${usual}00`))
+  expect(read('005370c00402415005')).toEqual({ name: 'header', durable: true, priority: 5 })
+  expect(read('005370c00402425005')).toEqual({ name: 'header', durable: false, priority: 5 })
+  const cut = new ByteReader(Buffer.from('005370c00402425005', 'hex')).limit(8)
+  expect(() => readComposite(cut)).toThrow('longer than what it is in')
 })
 
 function unlessSpoiled<T>(read: () => T): T | undefined {

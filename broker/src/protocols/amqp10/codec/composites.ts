@@ -10,17 +10,26 @@ import {
   type Kind,
 } from '../packets.ts'
 import { DecodeError } from './decode-error.ts'
+import { LastDecoded } from './last-decoded.ts'
 import { readHead, readValue, skipValue, type Value, writeText, writeValue } from './values.ts'
 
 interface Shape {
   readonly name: CompositeName
   readonly fields: readonly (readonly [name: string, kind: Kind])[]
+  readonly last: LastDecoded<Composite> | undefined
 }
+
+/** These are mostly the same from one message to the next. */
+const REPEATED: readonly string[] = ['header', 'transactionalState'] satisfies CompositeName[]
 
 const BY_CODE: (Shape | undefined)[] = []
 const SHAPES = new Map<CompositeName, { readonly code: number; readonly fields: Shape['fields'] }>()
 for (const [name, { code, fields }] of Object.entries(COMPOSITES)) {
-  const shape = { name: name as CompositeName, fields: Object.entries(fields) as Shape['fields'] }
+  const shape = {
+    name: name as CompositeName,
+    fields: Object.entries(fields) as Shape['fields'],
+    last: REPEATED.includes(name) ? new LastDecoded<Composite>() : undefined,
+  }
   BY_CODE[code] = shape
   SHAPES.set(shape.name, { code, fields: shape.fields })
 }
@@ -66,7 +75,10 @@ export function readComposite(reader: ByteReader, depth = 0): Composite {
     const shape = BY_CODE[code]
     if (shape === undefined) throw new DecodeError(`nothing has the descriptor ${code}`)
     if (depth > DEPTH_MAX) throw new DecodeError('values are nested too deep')
-    return readFields(reader, shape, depth)
+    const { last } = shape
+    if (last === undefined) return readFields(reader, shape, depth)
+    const start = reader.position
+    return last.take(reader) ?? last.keep(reader, start, readFields(reader, shape, depth))
   } catch (error) {
     if (error instanceof ShortInputError) throw new DecodeError('a value is cut off')
     throw error

@@ -6,6 +6,7 @@ import { ByteReader, ShortInputError } from '../../shared/byte-reader.ts'
 import { type CompositeOf, type Fields, Section } from '../packets.ts'
 import { expectComposite, fieldsOf, readComposite, readDescriptor } from './composites.ts'
 import { DecodeError } from './decode-error.ts'
+import { LastDecoded } from './last-decoded.ts'
 import { readValue, skipValue } from './values.ts'
 
 /** From one byte of the message to another. */
@@ -123,13 +124,20 @@ export function propertiesIn(message: Buffer, span: Span | undefined): Composite
   return expectComposite(readComposite(at(message, span)), 'properties')
 }
 
+/** JMS gives each message annotations, which say the kind of its body and of its destination. */
+const lastAnnotations = new LastDecoded<Fields>()
+
 /** Annotations, or properties of the application. */
 export function mapIn(message: Buffer, span: Span | undefined): Fields {
   if (span === undefined) return NO_FIELDS
   const reader = at(message, span)
   try {
-    readDescriptor(reader)
-    return fieldsOf(readValue(reader))
+    if (readDescriptor(reader) !== Section.messageAnnotations) return fieldsOf(readValue(reader))
+    const start = reader.position
+    return (
+      lastAnnotations.take(reader) ??
+      lastAnnotations.keep(reader, start, fieldsOf(readValue(reader)))
+    )
   } catch (error) {
     if (error instanceof ShortInputError) throw new DecodeError('a section is cut off')
     throw error

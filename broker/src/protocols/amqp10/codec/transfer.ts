@@ -1,6 +1,7 @@
 /** The head of a transfer, by hand: it goes with each message. [AMQP 1.0 section 2.7.5] */
 import type { ByteReader } from '../../shared/byte-reader.ts'
-import { type CompositeOf, FRAME_HEAD_BYTES, FrameType } from '../packets.ts'
+import { type Composite, type CompositeOf, FRAME_HEAD_BYTES, FrameType } from '../packets.ts'
+import { readComposite } from './composites.ts'
 import { readHead } from './values.ts'
 
 /** One object serves all frames of a session. */
@@ -62,8 +63,8 @@ export function writeTransferHead(target: Buffer, start: number, given: Transfer
 }
 
 /**
- * Reads the transfer that ends a message and has no state, as clients usually encode it. Undefined: the frame is something else,
- * and the reader has not moved. The tag is a view of the frame.
+ * Reads the transfer that ends a message, as clients usually encode it. Undefined: the frame is something else, and the reader
+ * has not moved. The tag is a view of the frame. Throws DecodeError for a wrong state.
  */
 export function readPlainTransfer(reader: ByteReader): CompositeOf<'transfer'> | undefined {
   const { bytes, position } = reader
@@ -76,23 +77,39 @@ export function readPlainTransfer(reader: ByteReader): CompositeOf<'transfer'> |
   const deliveryId = readUint(reader)
   const tagAt = reader.position + 2
   const tagEnd = tagAt + (bytes[tagAt - 1] as number)
-  // Behind the tag every field takes one byte: format 0, settled, and then nothing but false or null.
   let isPlain = handle >= 0 && deliveryId >= 0 && bytes[tagAt - 2] === 0xa0
-  isPlain &&= count >= 4 && tagEnd + count - 3 === end && bytes[tagEnd] === 0x43
-  const settled = count > 4 && bytes[tagEnd + 1] === TRUE
-  for (let at = tagEnd + (settled ? 2 : 1); isPlain && at < end; at++) {
-    isPlain = bytes[at] === NULL || bytes[at] === FALSE
+  isPlain &&= count >= 4 && tagEnd < end && bytes[tagEnd] === 0x43
+  let settled = false
+  let state: Composite | undefined
+  reader.position = tagEnd + 1
+  // Behind the format 0 only these two fields say more than false or null.
+  for (let field = SETTLED; isPlain && field < count; field++) {
+    const code = reader.position < end ? bytes[reader.position] : undefined
+    if (field === STATE && code === 0) {
+      state = readComposite(reader, 1)
+      continue
+    }
+    reader.position++
+    if (field === SETTLED && code === TRUE) settled = true
+    else isPlain = code === NULL || code === FALSE
   }
-  reader.position = isPlain ? end : position
-  if (!isPlain) return undefined
+  if (!isPlain || reader.position !== end) {
+    reader.position = position
+    return undefined
+  }
   return {
     name: 'transfer',
     handle,
     deliveryId,
     deliveryTag: bytes.subarray(tagAt, tagEnd),
     settled,
+    state,
   }
 }
+
+/** The places of fields in a transfer. */
+const SETTLED = 4
+const STATE = 7
 
 const NULL = 0x40
 const TRUE = 0x41

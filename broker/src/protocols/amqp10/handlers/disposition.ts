@@ -35,13 +35,8 @@ export function settleFor(session: Session, disposition: CompositeOf<'dispositio
   const isOver = settled || (state !== undefined && state.name !== 'received')
   if (!isOver) return
   const deliveries = taken(session, first, last)
-  const byLink = new Map<DeliveringLink, Received[]>()
-  for (const { link, message } of deliveries) {
-    const messages = byLink.get(link)
-    if (messages === undefined) byLink.set(link, [message])
-    else messages.push(message)
-  }
-  let left = byLink.size
+  const byLink = groupedByLink(deliveries)
+  let left = byLink.length
   // The client forgets its deliveries when it hears of it.
   const answer = (): void => {
     left--
@@ -49,7 +44,20 @@ export function settleFor(session: Session, disposition: CompositeOf<'dispositio
     session.send({ name: 'disposition', role: Role.sender, first, last, settled: true, state })
   }
   for (const [link, messages] of byLink) settle(session, link, { messages, state, stored: answer })
-  if (byLink.size === 0) answer()
+  if (byLink.length === 0) answer()
+}
+
+function groupedByLink(deliveries: readonly Delivery[]): [DeliveringLink, Received[]][] {
+  const only = deliveries.length === 1 ? deliveries[0] : undefined
+  // JMS settles each message by itself, and a map would cost more than all the rest.
+  if (only !== undefined) return [[only.link, [only.message]]]
+  const byLink = new Map<DeliveringLink, Received[]>()
+  for (const { link, message } of deliveries) {
+    const messages = byLink.get(link)
+    if (messages === undefined) byLink.set(link, [message])
+    else messages.push(message)
+  }
+  return [...byLink]
 }
 
 function settle(
