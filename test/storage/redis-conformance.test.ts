@@ -7,6 +7,7 @@ import {
 } from '@robust/storage-adapters'
 import { describeStorageAdapter } from '@robust/storage-adapters/conformance'
 import { afterAll, beforeAll, describe } from 'vitest'
+import { isEveryStorage } from '../support/every-storage.ts'
 import {
   durable,
   type RedisGroup,
@@ -63,9 +64,12 @@ describeRedis('redis with packs', '', startOne, { packs })
 
 describeRedis('redis cluster', '', () => startRedisCluster())
 
-// The largest commit can block a server for seconds, which must not pass for its death here.
-describeRedis(
-  'redis behind Sentinel, confirmed by the replica',
-  '&wait=1&wait-ms=20000&timeout-ms=30000',
-  () => startSentinelPair(durable, 60_000),
-)
+// The same scripts run there as on one server, and redis-failover.test.ts has what Sentinel adds.
+if (isEveryStorage) {
+  describeRedis(
+    'redis behind Sentinel, confirmed by the replica',
+    '&wait=1&wait-ms=20000&timeout-ms=30000',
+    // The largest commit can block a server for seconds, which must not pass for its death here.
+    () => startSentinelPair(durable, 60_000),
+  )
+}

@@ -3,6 +3,7 @@ import { status } from '@grpc/grpc-js'
 import { openStorage } from '@robust/storage-adapters'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { startCluster, type TestCluster } from '../../support/cluster.ts'
+import { isEveryStorage } from '../../support/every-storage.ts'
 import { type Client, connect } from '../../support/mqtt-clients.ts'
 import { asOperator } from '../../support/operator.ts'
 import { QueueBroker, type QueueMessage } from '../../support/queue-clients.ts'
@@ -12,7 +13,7 @@ const silent = { info: () => undefined, warn: () => undefined, error: () => unde
 const SLOW = { timeout: 60_000, interval: 200 }
 const NODES = [1, 2, 3] as const
 
-describe.each(['leveldb', 'redis'])('queues on %s', (kind) => {
+describe.each(isEveryStorage ? ['leveldb', 'redis'] : ['leveldb'])('queues on %s', (kind) => {
   let redis: RedisServer | undefined
   let cluster: TestCluster
   let storageUrl: string

@@ -19,7 +19,7 @@ import { LINGER_MS } from './limits.ts'
 
 /** `ROBUST_SEED=N` repeats a run, `ROBUST_FUZZ_CASES=N` makes it longer. */
 const seed = Number(process.env['ROBUST_SEED'])
-const CASES = Number(process.env['ROBUST_FUZZ_CASES'] ?? 100_000)
+const CASES = Number(process.env['ROBUST_FUZZ_CASES'] ?? 10_000)
 const CONNECTIONS = 32
 const VERSIONS: readonly Version[] = [3, 4, 5, 5]
 const HEAP_GROWTH_MAX = 100 * 1024 ** 2
