@@ -37,6 +37,7 @@ import { NamedLatencies } from './core/ports/telemetry.ts'
 import { AnnouncedQueues } from './core/queues/announced-queues.ts'
 import type { DispatchStrategy } from './core/queues/queue-policy.ts'
 import { QueueTable } from './core/queues/queue-table.ts'
+import { Stamps } from './core/queues/stamps.ts'
 import { retentionOf } from './core/queues/stream-policies.ts'
 import { Router } from './core/router.ts'
 import { shardOf } from './core/shard-hash.ts'
@@ -374,13 +375,12 @@ function assembleCluster(parts: Parts): Cluster {
     hosted: () => shards.announced(),
     handlers: peerHandlers(hosted, metadata, asked),
   })
+  const cluster = { directory: metadata, peers: mesh, hosted, clock: systemClock }
   const messaging: Messaging = new Messaging({
-    directory: metadata,
-    peers: mesh,
-    hosted,
-    clock: systemClock,
+    ...cluster,
     router,
     pressure,
+    stamps: new Stamps(Math.random()),
     separatesCopies: () => separatesCopies(services.settings),
     nodeEpoch: () => placement.nodeEpoch,
     mayAcknowledge: () => placement.mayAcknowledge,

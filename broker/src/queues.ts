@@ -29,6 +29,7 @@ import { QueuePushes, type QueuePushesOptions } from './core/queues/queue-pushes
 import type { Received } from './core/queues/queue-requests.ts'
 import type { QueueTable } from './core/queues/queue-table.ts'
 import type { QueueRoutes, Queues } from './core/queues/queues.ts'
+import { Stamps } from './core/queues/stamps.ts'
 import { fromRecord, toSharedRecord } from './core/record.ts'
 import type { Router } from './core/router.ts'
 import { ShardClient } from './core/shard-client.ts'
@@ -94,6 +95,7 @@ export function composeQueues(parts: QueueParts): ComposedQueues {
     directory: metadata,
     clock,
     pressure,
+    stamps: new Stamps(Math.random()),
     limits: parts.limits,
     audit: parts.audit,
     isComplete: () => metadata.knows(0),

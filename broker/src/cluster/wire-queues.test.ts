@@ -43,7 +43,12 @@ type Asked = Exclude<QueueRequest, { kind: 'consume' }>
 type Answered = Exclude<QueueReply, { kind: 'consumed' }>
 
 const REQUESTS: { [K in Asked['kind']]: fc.Arbitrary<Extract<Asked, { kind: K }>> } = {
-  send: fc.record({ kind: fc.constant('send'), records, reserved: maybe(text) }),
+  send: fc.record({
+    kind: fc.constant('send'),
+    records,
+    reserved: maybe(text),
+    stamp: maybe(fc.record({ origin: fc.maxSafeNat(), number: fc.maxSafeNat() })),
+  }),
   reserve: fc.record({ kind: fc.constant('reserve'), id: text, messages: big, bytes: big }),
   resume: fc.record({
     kind: fc.constant('resume'),

@@ -33,7 +33,11 @@ function toWireRequest(request: QueueRequest): WireRequest {
     case 'send':
       return {
         $case: 'send',
-        value: { records: toWireRecords(request.records), reserved: request.reserved },
+        value: {
+          records: toWireRecords(request.records),
+          reserved: request.reserved,
+          stamp: request.stamp,
+        },
       }
     case 'reserve': {
       const { id, messages, bytes } = request
@@ -116,6 +120,7 @@ function fromWireRequest(wire: WireRequest, queue: string): QueueRequest {
         kind: 'send',
         records: fromWireRecords(wire.value.records),
         reserved: wire.value.reserved,
+        stamp: wire.value.stamp,
       }
     case 'reserve':
       return { kind: 'reserve', ...wire.value }

@@ -179,12 +179,14 @@ describe('the wire between brokers', () => {
   })
 
   test('a publish and a delivery come back as they were', () => {
+    const stamp = { origin: 2 ** 48 - 1, number: 2 ** 40 }
     const destinations: Destination[] = [
       { kind: 'sessions', shard: 1, epoch: 0 },
       { kind: 'retained', shard: 63, epoch: 2 ** 40 },
       { kind: 'log', shard: 2, log: 'topic/x/0', epoch: 7 },
       { kind: 'queue', shard: 4, queue: 'q', knownAt: 2 ** 40, epoch: 7 },
       { kind: 'queue', shard: 4, queue: 'q', knownAt: 1, epoch: 7, delayMs: 2 ** 32 },
+      { kind: 'queue', shard: 4, queue: 'q', knownAt: 1, epoch: 7, stamp },
     ]
     const item = { message, live: true, destinations }
     expect(plain(fromWirePublish(wired(broker.Publish, toWirePublish(item))))).toEqual(plain(item))

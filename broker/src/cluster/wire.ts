@@ -62,16 +62,16 @@ function toWirePlace(place: Destination): broker.Place {
   const { kind, shard, epoch = 0 } = place
   const wire = { kind: PLACES[kind], shard, epoch }
   if (kind === 'queue') {
-    const { queue, knownAt, delayMs = 0 } = place
-    return { ...wire, log: queue, knownAt, delayMs: wholeMs(delayMs) }
+    const { queue, knownAt, delayMs = 0, stamp } = place
+    return { ...wire, log: queue, knownAt, delayMs: wholeMs(delayMs), stamp }
   }
-  return { ...wire, log: kind === 'log' ? place.log : '', knownAt: 0, delayMs: 0 }
+  return { ...wire, log: kind === 'log' ? place.log : '', knownAt: 0, delayMs: 0, stamp: undefined }
 }
 
 function fromWirePlace({ kind, shard, log, epoch, ...queue }: broker.Place): Destination {
   if (kind === PLACES.queue) {
-    const { knownAt, delayMs } = queue
-    const place = { kind: 'queue' as const, shard, queue: log, knownAt, epoch }
+    const { knownAt, delayMs, stamp } = queue
+    const place = { kind: 'queue' as const, shard, queue: log, knownAt, epoch, stamp }
     return delayMs === 0 ? place : { ...place, delayMs }
   }
   if (kind === PLACES.log) return { kind: 'log', shard, log, epoch }

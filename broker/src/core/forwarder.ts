@@ -5,6 +5,7 @@
  * Each broker has a send queue: first in, first out, and what was sent stays in it until the peer has answered. A broken
  * stream sends all of it again. Each destination has a flow (`flows.ts`), which keeps the order while owners change.
  * So nothing that a publisher was promised is lost, it may arrive twice, and it never arrives behind what came later.
+ * A queue takes it once, by its stamp (`queues/stamps.ts`).
  */
 import { PagedMap } from '@robust/storage-adapters'
 import { Flow, isHere, type Parcel, type Published, targetOf } from './flows.ts'
@@ -16,6 +17,7 @@ import type { Directory } from './ports/directory.ts'
 import type { Destination, Peers, PublishItem, PublishReply } from './ports/peers.ts'
 import type { Source } from './publish-source.ts'
 import type { BoundQueue } from './queues/queue-table.ts'
+import type { Stamps } from './queues/stamps.ts'
 import type { Route } from './router.ts'
 import type { AppendOutcome } from './shard-writer.ts'
 
@@ -30,6 +32,7 @@ export interface ForwarderOptions {
   readonly hosted: HostedShards
   readonly peers: Peers
   readonly clock: Clock
+  readonly stamps: Stamps
 }
 
 export interface ForwardOptions {
@@ -113,7 +116,12 @@ export class Forwarder {
       this.#place({ kind: 'log', shard, log, epoch: 0 }, pending, byNode)
     }
     for (const { shard, queue, knownAt, delayMs } of queues) {
-      this.#place({ kind: 'queue', shard, queue, knownAt, delayMs, epoch: 0 }, pending, byNode)
+      const stamp = this.#options.stamps.next(queue)
+      this.#place(
+        { kind: 'queue', shard, queue, knownAt, delayMs, stamp, epoch: 0 },
+        pending,
+        byNode,
+      )
     }
     if (retainedShard >= 0) {
       this.#place({ kind: 'retained', shard: retainedShard, epoch: 0 }, pending, byNode)

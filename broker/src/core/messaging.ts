@@ -38,6 +38,7 @@ import type { Directory } from './ports/directory.ts'
 import type { Peers, PublishItem, PublishReply } from './ports/peers.ts'
 import type { Source } from './publish-source.ts'
 import type { BoundQueue } from './queues/queue-table.ts'
+import type { Stamps } from './queues/stamps.ts'
 import { RetainedSearch, type TakeRetained } from './retained-search.ts'
 import { deliverLive, NOBODY, type Route, type Router } from './router.ts'
 import { ShardClient } from './shard-client.ts'
@@ -61,6 +62,7 @@ export interface MessagingOptions {
   readonly clock: Clock
   readonly router: Router
   readonly pressure: StoragePressure
+  readonly stamps: Stamps
   /** Subscribers get a copy for each of their subscriptions that has an identifier. */
   readonly separatesCopies: () => boolean
   /** The epoch of this broker's registration. */

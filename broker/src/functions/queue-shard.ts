@@ -13,6 +13,7 @@ import {
   type HostedQueues,
   newQueueCounts,
   type QueueCounts,
+  type QueuePlace,
   type QueueUsage,
 } from '../core/queues/hosted-queues.ts'
 import type { QueueCall } from '../core/queues/queue-call.ts'
@@ -233,24 +234,27 @@ export class QueueShard implements HostedQueues {
     return this.#temporary.declare(name, request.definition)
   }
 
-  append(
-    place: Pick<BoundQueue, 'queue' | 'knownAt' | 'delayMs'>,
-    message: Message,
-    done: (outcome: AppendOutcome) => void,
-  ): void {
-    const { queue: name, knownAt, delayMs = 0 } = place
+  append(place: QueuePlace, message: Message, done: (outcome: AppendOutcome) => void): void {
+    const { queue: name, knownAt, delayMs = 0, stamp } = place
     const put = (queue: Queue): void => {
       // Whoever publishes tries again, and finds that the queue is gone, or open again.
       if (this.#retired.has(queue)) {
         done('lost')
         return
       }
+      const { store } = queue
+      if (stamp !== undefined && store.repeats.has(stamp)) {
+        // The first one may still be on its way to storage.
+        this.#options.writer.onCommit(done)
+        return
+      }
       if (delayMs === 0 && this.#holds(queue, message)) {
+        if (stamp !== undefined) store.repeats.add(stamp)
         done('committed')
         return
       }
       const record = this.#recordFor(queue, message)
-      queue.append(delayMs === 0 ? record : delayed(record, delayMs), done)
+      queue.append(delayMs === 0 ? record : delayed(record, delayMs), done, stamp)
     }
     const queue = this.#current(name)
     if (queue !== undefined && this.#options.reached(knownAt) === undefined) {

@@ -31,6 +31,7 @@ import { inTurn } from './priority.ts'
 import type { MemoryBudget } from './priority-log.ts'
 import { PriorityLog } from './priority-log.ts'
 import { dropQueue, listOf, placeOf, QueueKeys } from './queue-keys.ts'
+import { Repeats, type StoredRepeats } from './repeats.ts'
 import {
   type Matches,
   propertiesOf,
@@ -67,6 +68,8 @@ interface StoredState {
   readonly expiring: boolean
   /** Older brokers do not say, and do not keep it. */
   readonly sole?: SoleConsumer
+  /** Older brokers do not say, and do not keep it. */
+  readonly repeats?: StoredRepeats
 }
 
 /** The single active consumer, or an exclusive one: the next owner keeps its place for it. */
@@ -97,6 +100,7 @@ export class QueueStore {
   readonly ordering = new Ordering()
   readonly fairness = new Fairness()
   readonly deduplication: Deduplication
+  readonly repeats = new Repeats()
   readonly delay: Delay
   readonly expiring = new Expiring()
   /** Messages on their way to other queues. */
@@ -151,6 +155,7 @@ export class QueueStore {
     this.#bodyBytes = state.bodyBytes ?? state.bytes
     this.#sequence = state.sequence
     this.#sole = state.sole
+    this.repeats.restore(state.repeats ?? [])
     const entries = new Map<number, Entry[]>()
     const byPlace = new Map<string, Entry>()
     for await (const { key, value: stored } of this.#scan(this.keys.entries)) {
@@ -358,6 +363,7 @@ export class QueueStore {
       delayed: this.delay.count,
       sequence: this.#sequence,
       expiring: this.expiring.isUsed,
+      repeats: this.repeats.checkpoint(this.#options.clock.nowMs()),
       ...(this.#sole !== undefined && { sole: this.#sole }),
     }
     operations.push({ kind: 'put', key: this.keys.state, value: encodeJson(state) })

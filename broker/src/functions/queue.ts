@@ -35,6 +35,7 @@ import type {
   SettlementOutcome,
 } from '../core/queues/queue-requests.ts'
 import { isNewerLease, type ReceiptHandle, sameLease } from '../core/queues/receipt.ts'
+import type { Stamp } from '../core/queues/stamps.ts'
 import type { AppendOutcome, CommitOutcome } from '../core/shard-writer.ts'
 import type { Consumer } from './consumer.ts'
 import { deduplicationKey, transactionKey } from './deduplication.ts'
@@ -155,7 +156,10 @@ export class Queue {
   ): Promise<QueueReply> {
     switch (request.kind) {
       case 'send':
-        return { kind: 'sent', outcomes: await this.send(request.records, request.reserved) }
+        return {
+          kind: 'sent',
+          outcomes: await this.send(request.records, request.reserved, request.stamp),
+        }
       case 'reserve':
         return {
           kind: 'done',
@@ -208,13 +212,37 @@ export class Queue {
   async send(
     records: readonly NewRecord[],
     reserved?: string | undefined,
+    first?: Stamp,
   ): Promise<readonly SendOutcome[]> {
     const outcomes: SendOutcome[] = []
     await this.change(() => {
       if (reserved !== undefined && !this.#claim(reserved, records.length)) return
-      for (const record of records) outcomes.push(this.admit(record, reserved !== undefined))
+      for (const record of records) {
+        const stamp = first && { origin: first.origin, number: first.number + outcomes.length }
+        outcomes.push(this.#admitOnce(record, stamp, reserved !== undefined))
+      }
     })
     return outcomes
+  }
+
+  /** Within a transaction. */
+  #admitOnce(record: NewRecord, stamp: Stamp | undefined, isPromised: boolean): SendOutcome {
+    const { repeats, policy } = this.store
+    // Deduplication knows more of the first one than the stamp does.
+    if (
+      stamp !== undefined &&
+      repeats.has(stamp) &&
+      deduplicationKey(policy, record) === undefined
+    ) {
+      return {
+        kind: 'duplicate',
+        messageId: textHeader(record, HEADER.messageId) ?? '',
+        sequence: 0,
+      }
+    }
+    const outcome = this.admit(record, isPromised)
+    if (stamp !== undefined && outcome.kind !== 'full') repeats.add(stamp)
+    return outcome
   }
 
   #hasStored(transaction: string): boolean {
@@ -233,8 +261,10 @@ export class Queue {
   }
 
   /** In the order of the calls; `done` runs when it is stored, or the shard is lost. */
-  append(record: NewRecord, done: (outcome: AppendOutcome) => void): void {
+  append(record: NewRecord, done: (outcome: AppendOutcome) => void, stamp?: Stamp): void {
     if (!this.store.wants(record)) {
+      // It would leave a gap among the stamps.
+      if (stamp !== undefined) this.store.repeats.add(stamp)
       done('committed')
       return
     }
@@ -246,7 +276,7 @@ export class Queue {
         // Exchanges are what a protocol asks for that wants to hear of it.
         else if (this.#isOverflow && this.store.policy.deadLetterExchange !== undefined) {
           refused = 'unkept'
-        }
+        } else if (stamp !== undefined) this.store.repeats.add(stamp)
       },
       (outcome) => {
         done(outcome === 'committed' ? (refused ?? outcome) : outcome)

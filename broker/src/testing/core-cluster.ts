@@ -27,6 +27,7 @@ import type { Directory, ShardOwner } from '../core/ports/directory.ts'
 import type { Peers, PublishReply } from '../core/ports/peers.ts'
 import { AnnouncedQueues } from '../core/queues/announced-queues.ts'
 import { QueueTable } from '../core/queues/queue-table.ts'
+import { Stamps } from '../core/queues/stamps.ts'
 import { toKeyedRecord } from '../core/record.ts'
 import { type RetainedLimits, RetainedShard } from '../core/retained-shard.ts'
 import { Router, type ShardChange } from '../core/router.ts'
@@ -137,6 +138,7 @@ export class CoreCluster {
       ...parts,
       router,
       pressure,
+      stamps: new Stamps(Math.random()),
       separatesCopies: () => this.separatesCopies(),
       nodeEpoch: () => nodeEpoch,
       mayAcknowledge: () => !this.stale.has(name),

@@ -18,6 +18,7 @@ import { QueueClient, type QueueContent } from '../core/queues/queue-client.ts'
 import { queueKey, queueNameOf, tenantOf } from '../core/queues/queue-key.ts'
 import { QueuePushes } from '../core/queues/queue-pushes.ts'
 import type { QueueTable } from '../core/queues/queue-table.ts'
+import { Stamps } from '../core/queues/stamps.ts'
 import { fromRecord, toSharedRecord } from '../core/record.ts'
 import type { Router, ShardChange } from '../core/router.ts'
 import { ShardClient } from '../core/shard-client.ts'
@@ -73,6 +74,7 @@ export class CoreQueues {
       shards: this.#shards,
       reader,
       isComplete: () => this.isComplete,
+      stamps: new Stamps(Math.random()),
       audit: (...action) => this.audit(...action),
       newId: () => String(++newest),
       definitions: {

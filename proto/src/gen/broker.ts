@@ -287,6 +287,15 @@ export interface Place {
   epoch: number;
   /** of a queue: the message waits there for so long, counted from its timestamp; 0: as the queue says */
   delayMs: number;
+  /** of a queue */
+  stamp: Stamp | undefined;
+}
+
+/** It is the same each time that a message is sent to a queue. Older brokers send none, and take a message as often as it comes. */
+export interface Stamp {
+  /** whole numbers: doubles are read and written without a BigInt */
+  origin: number;
+  number: number;
 }
 
 export interface PublishReply {
@@ -719,7 +728,11 @@ export interface QueueRoutes {
 export interface QueueSend {
   records: Uint8Array;
   /** by the transaction of this id: they are taken, however full the queue is */
-  reserved?: string | undefined;
+  reserved?:
+    | string
+    | undefined;
+  /** of the first record; the others have the numbers behind it */
+  stamp: Stamp | undefined;
 }
 
 export interface QueueReceive {
@@ -2117,7 +2130,7 @@ export const Publish: MessageFns<Publish> = {
 };
 
 function createBasePlace(): Place {
-  return { shard: 0, kind: 0, log: "", knownAt: 0, epoch: 0, delayMs: 0 };
+  return { shard: 0, kind: 0, log: "", knownAt: 0, epoch: 0, delayMs: 0, stamp: undefined };
 }
 
 export const Place: MessageFns<Place> = {
@@ -2139,6 +2152,9 @@ export const Place: MessageFns<Place> = {
     }
     if (message.delayMs !== 0) {
       writer.uint32(48).uint64(message.delayMs);
+    }
+    if (message.stamp !== undefined) {
+      Stamp.encode(message.stamp, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -2204,6 +2220,14 @@ export const Place: MessageFns<Place> = {
             message.delayMs = longToNumber(reader.uint64());
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.stamp = Stamp.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2227,6 +2251,74 @@ export const Place: MessageFns<Place> = {
     message.knownAt = object.knownAt ?? 0;
     message.epoch = object.epoch ?? 0;
     message.delayMs = object.delayMs ?? 0;
+    message.stamp = (object.stamp !== undefined && object.stamp !== null) ? Stamp.fromPartial(object.stamp) : undefined;
+    return message;
+  },
+};
+
+function createBaseStamp(): Stamp {
+  return { origin: 0, number: 0 };
+}
+
+export const Stamp: MessageFns<Stamp> = {
+  encode(message: Stamp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.origin !== 0) {
+      writer.uint32(9).double(message.origin);
+    }
+    if (message.number !== 0) {
+      writer.uint32(17).double(message.number);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Stamp {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStamp();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 9) {
+              break;
+            }
+
+            message.origin = reader.double();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.number = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Stamp>): Stamp {
+    return Stamp.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Stamp>): Stamp {
+    const message = createBaseStamp();
+    message.origin = object.origin ?? 0;
+    message.number = object.number ?? 0;
     return message;
   },
 };
@@ -6948,7 +7040,7 @@ export const QueueRoutes: MessageFns<QueueRoutes> = {
 };
 
 function createBaseQueueSend(): QueueSend {
-  return { records: new Uint8Array(0) };
+  return { records: new Uint8Array(0), stamp: undefined };
 }
 
 export const QueueSend: MessageFns<QueueSend> = {
@@ -6958,6 +7050,9 @@ export const QueueSend: MessageFns<QueueSend> = {
     }
     if (message.reserved !== undefined) {
       writer.uint32(18).string(message.reserved);
+    }
+    if (message.stamp !== undefined) {
+      Stamp.encode(message.stamp, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -6991,6 +7086,14 @@ export const QueueSend: MessageFns<QueueSend> = {
             message.reserved = reader.string();
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stamp = Stamp.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -7010,6 +7113,7 @@ export const QueueSend: MessageFns<QueueSend> = {
     const message = createBaseQueueSend();
     message.records = object.records ?? new Uint8Array(0);
     message.reserved = object.reserved ?? undefined;
+    message.stamp = (object.stamp !== undefined && object.stamp !== null) ? Stamp.fromPartial(object.stamp) : undefined;
     return message;
   },
 };

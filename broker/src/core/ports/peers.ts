@@ -5,6 +5,7 @@
 import type { Message } from '../message.ts'
 import type { QueuePush } from '../queues/queue-requests.ts'
 import type { BoundQueue } from '../queues/queue-table.ts'
+import type { Stamp } from '../queues/stamps.ts'
 import type { FilterChange, ShardChange } from '../router.ts'
 import type { ShardReply, ShardRequest } from '../shard-requests.ts'
 import type { SessionAddress } from './connections.ts'
@@ -17,7 +18,7 @@ import type { SessionAddress } from './connections.ts'
 export type Destination = { epoch?: number } & (
   | { readonly kind: 'sessions' | 'groups' | 'retained'; readonly shard: number }
   | { readonly kind: 'log'; readonly shard: number; readonly log: string }
-  | ({ readonly kind: 'queue' } & BoundQueue)
+  | ({ readonly kind: 'queue'; readonly stamp?: Stamp | undefined } & BoundQueue)
 )
 
 export interface PublishItem {

@@ -4,6 +4,7 @@ import type { AppendOutcome } from '../shard-writer.ts'
 import type { QueueCall } from './queue-call.ts'
 import type { AnnouncedQueue, QueueReply } from './queue-requests.ts'
 import type { BoundQueue } from './queue-table.ts'
+import type { Stamp } from './stamps.ts'
 
 /** Messages of a queue since the process began. */
 export interface QueueCounts {
@@ -31,6 +32,11 @@ export interface QueueUsage {
   readonly counts: QueueCounts
 }
 
+export interface QueuePlace extends Pick<BoundQueue, 'queue' | 'knownAt' | 'delayMs'> {
+  /** The queue takes a message with this stamp once. */
+  readonly stamp?: Stamp | undefined
+}
+
 /** Queues are named by their keys, see queue-key.ts. */
 export interface HostedQueues {
   /** Reads the definitions of queues with a lifetime. Rejects with a StorageError. */
@@ -47,11 +53,7 @@ export interface HostedQueues {
    * Appends a message that was published to an address that the queue is bound to, or by an exchange, in the order of
    * the calls for one queue. `done` runs when it is durable, or the shard is lost.
    */
-  append(
-    place: Pick<BoundQueue, 'queue' | 'knownAt' | 'delayMs'>,
-    message: Message,
-    done: (outcome: AppendOutcome) => void,
-  ): void
+  append(place: QueuePlace, message: Message, done: (outcome: AppendOutcome) => void): void
   /**
    * Does the same as `append` for a message that may be lost with this owner, in a queue that is open: it can be
    * given out at once. False: it is to be appended.

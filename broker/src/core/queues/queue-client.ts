@@ -23,6 +23,7 @@ import {
 } from './queue-requests.ts'
 import { knownAtOf, type QueueTable } from './queue-table.ts'
 import type { AskOptions, KnownQueue, QueueChange, QueueRoutes, Queues } from './queues.ts'
+import type { Stamps } from './stamps.ts'
 
 export type QueueContent = Pick<
   KnownQueue,
@@ -49,6 +50,7 @@ export interface QueueClientOptions {
   readonly directory: { readonly shardCount: number }
   readonly clock: Clock
   readonly pressure: StoragePressure
+  readonly stamps: Stamps
   readonly audit?: RecordAction | undefined
   readonly actor?: Actor
   readonly limits?: TenantLimits | undefined
@@ -181,6 +183,14 @@ export class QueueClient implements Queues, QueueRoutes {
     const recording = this.#record(known, request)
     // Other requests must not lose their turn by waiting.
     if (recording !== undefined) await recording
+    if (request.kind === 'send') {
+      const stamp = this.#options.stamps.next(queueKey(tenant, name), request.records.length)
+      return this.#ask(
+        known,
+        { kind: 'send', records: request.records, reserved: request.reserved, stamp },
+        options,
+      )
+    }
     const isRedrive = request.kind === 'redrive' && request.redrive.kind === 'start'
     const to = isRedrive ? request.redrive.to : undefined
     if (!isRedrive || to === undefined) return this.#askAndName(known, request, options)

@@ -6,6 +6,7 @@
 import type { NewRecord } from '@robust/storage-adapters'
 import type { ConsumeReply, ConsumeRequest, ConsumerAddress } from './consume-requests.ts'
 import type { ReceiptHandle, SettlementAction } from './receipt.ts'
+import type { Stamp } from './stamps.ts'
 
 /** To one consumer, in order; at least one. */
 export interface QueuePush {
@@ -27,6 +28,8 @@ export type QueueRequest =
       readonly kind: 'send'
       readonly records: readonly NewRecord[]
       readonly reserved?: string | undefined
+      /** The stamp of the first record. */
+      readonly stamp?: Stamp | undefined
     }
   /** Room for messages of a transaction, for a while. */
   | {
@@ -105,7 +108,7 @@ export type SendOutcome =
       readonly sequence: number
       readonly handle: string
     }
-  /** Stored before, as this. */
+  /** Stored before, as this. A record that is known only by its stamp has the sequence 0, and no id but its own. */
   | { readonly kind: 'duplicate'; readonly messageId: string; readonly sequence: number }
   | { readonly kind: 'full' }
 
