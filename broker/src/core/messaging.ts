@@ -531,6 +531,9 @@ export class Messaging {
   changed(): void {
     this.#client.changed()
     this.#forwarder.changed()
+    const { directory, hosted, peers } = this.#options
+    const isLinked = (node: string) => node === directory.self || peers.streamOf(node) !== undefined
+    for (const { groups } of hosted.all()) groups.checkLinks(isLinked)
     const moved = new Set<number>()
     for (let shard = 0; shard < this.#options.directory.shardCount; shard++) {
       const owner = this.#options.directory.owner(shard)

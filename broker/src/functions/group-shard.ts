@@ -186,6 +186,16 @@ export class GroupShard implements HostedGroups {
     }
   }
 
+  checkLinks(isLinked: (node: string) => boolean): void {
+    for (const group of this.#groups.values()) {
+      for (const member of group.members.values()) {
+        const { node, consumer } = member
+        if (node === undefined || consumer === undefined || isLinked(node)) continue
+        group.suspend(member).catch((error) => this.#failed(error))
+      }
+    }
+  }
+
   stop(): void {
     this.#stopped = true
     this.#timer?.cancel()

@@ -109,9 +109,14 @@ export class Group {
     }
   }
 
-  async #disconnect(member: Member): Promise<void> {
-    const { consumer } = member
+  #disconnect(member: Member): Promise<void> {
     member.node = undefined
+    return this.suspend(member)
+  }
+
+  /** The member gets nothing until it joins again. Others get what it has, but for its exactly-once messages. */
+  async suspend(member: Member): Promise<void> {
+    const { consumer } = member
     member.consumer = undefined
     if (consumer === undefined) return
     for (const claim of this.claims.of(member.session)) {

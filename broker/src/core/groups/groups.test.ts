@@ -259,6 +259,38 @@ describe('a shared subscription', () => {
     expect(sorted(left.client.shared)).toEqual(numbers(10))
   })
 
+  test.each([0, 1, 2] as const)(
+    'sends nothing of QoS %i to a broker without a link, which may be dead and not known to be',
+    async (qos) => {
+      const cluster = await clusterOf('a', 'b', 'c')
+      await cluster.own(shardOfGroup(GROUP, 8), 'a')
+      await member(cluster, 'b', 'lost', { subscription: { qos } })
+      const left = await member(cluster, 'c', 'left', { subscription: { qos } })
+      await cluster.cut('a', 'b')
+      await publish(cluster, 'a', 10, qos)
+      await cluster.clock.advance(100)
+      expect(sorted(left.client.shared)).toEqual(numbers(10))
+    },
+  )
+
+  test('goes on with a member whose link comes back, and gives its exactly-once messages to nobody else', async () => {
+    const cluster = await clusterOf('a', 'b', 'c')
+    await cluster.own(shardOfGroup(GROUP, 8), 'a')
+    const subscription = { qos: 2 } as const
+    const away = await member(cluster, 'b', 'away', { subscription, acknowledges: false })
+    await publish(cluster, 'a', 2, 2)
+    const other = await member(cluster, 'c', 'other', { subscription })
+    await cluster.cut('a', 'b')
+    await cluster.clock.advance(1_000)
+    await cluster.cut('a', 'b', false)
+    await cluster.clock.advance(1_000)
+    expect([away.client.shared, other.client.shared]).toEqual([['0', '1'], []])
+    await during(cluster, other.session.unsubscribe([GROUP]))
+    await publish(cluster, 'a', 3, 2)
+    await cluster.clock.advance(100)
+    expect(away.client.shared).toEqual(['0', '1', '2'])
+  })
+
   test('is left by unsubscribing, and ends with its last member', async () => {
     const cluster = await clusterOf('a', 'b')
     const one = await member(cluster, 'a', 'one', { durable: true })

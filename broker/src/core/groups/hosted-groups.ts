@@ -50,5 +50,7 @@ export interface HostedGroups {
   settle(settle: GroupSettle): Promise<void>
   /** After the load, and whenever the members of the cluster change. */
   checkMembers(): void
+  /** Members at brokers without a link get nothing until they join again, as they do when there is one. */
+  checkLinks(isLinked: (node: string) => boolean): void
   stop(): void
 }
