@@ -5,7 +5,7 @@ import type { ClientSuite } from './suite.ts'
 export const suite: ClientSuite = {
   name: 'python-qpid-proton',
   scenarios: ['messages', 'broker killed'],
-  onLevelDb: ['settle modes', 'filters', 'nodes'],
+  onLevelDb: ['settle modes', 'filters', 'nodes', 'transactions'],
   provide: (machine) =>
     providePython(machine, { packages: ['python-qpid-proton==0.40.0'], module: 'proton' }),
   command: ({ amqpPorts, scenarios }) => [

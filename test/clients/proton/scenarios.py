@@ -4,6 +4,7 @@ import threading
 import time
 
 from proton import Delivery, Described, Message, int32, symbol, ulong
+from proton.handlers import TransactionHandler
 from proton.reactor import AtLeastOnce, AtMostOnce, Copy, Filter, Selector
 from proton.utils import BlockingConnection, LinkDetached, SendException
 
@@ -121,6 +122,45 @@ def nodes():
     other.close()
 
 
+class Outcomes(TransactionHandler):
+    last = None
+
+    def on_transaction_declared(self, event):
+        self.last = "declared"
+
+    def on_transaction_aborted(self, event):
+        self.last = "aborted"
+
+    def on_transaction_committed(self, event):
+        self.last = "committed"
+
+
+def transactions():
+    """A message is taken and passed on to two queues: first in vain, then for good."""
+    connection = connect(0)
+    source = connection.create_sender("proton-tx")
+    source.send(Message(body="first", durable=True))
+    receiver = connection.create_receiver("proton-tx", credit=1)
+    senders = [connection.create_sender("proton-tx-%d" % at) for at in range(2)]
+    for count, wanted in enumerate(["aborted", "committed"]):
+        outcomes = Outcomes()
+        transaction = connection.container.declare_transaction(connection.conn, handler=outcomes)
+        connection.wait(lambda: outcomes.last == "declared")
+        message = receiver.receive()
+        expect(("first", count), (message.body, message.delivery_count))
+        transaction.accept(receiver.fetcher.unsettled.popleft())
+        for sender in senders:
+            transaction.send(sender.link, Message(body=wanted, durable=True))
+        transaction.discharge(wanted == "aborted")
+        connection.wait(lambda: outcomes.last == wanted)
+    connection.close()
+    other = connect(2)
+    other.create_sender("proton-tx").send(Message(body="second", durable=True))
+    queues = ["proton-tx", "proton-tx-0", "proton-tx-1"]
+    expect(["second", "committed", "committed"], [other.create_receiver(queue).receive().body for queue in queues])
+    other.close()
+
+
 def broker_killed():
     """Accepted messages arrive though a broker dies, with senders and receivers at every broker."""
     connect(0).create_sender("proton-killed").close()
@@ -189,6 +229,7 @@ SCENARIOS = {
     "settle modes": settle_modes,
     "filters": filters,
     "nodes": nodes,
+    "transactions": transactions,
     "broker killed": broker_killed,
 }
 

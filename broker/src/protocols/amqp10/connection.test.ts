@@ -210,6 +210,15 @@ describe('a transaction', () => {
     expect(client.take('transfer')).toHaveLength(1)
   })
 
+  test('is begun by a message with sections before its body, as Proton sends it', async () => {
+    const client = await bench.client()
+    await client.ask(coordinator, 'attach')
+    const declare = '\0SpE\0SsE\0Sw\0\xa3\x11amqp:declare:list\xd0\0\0\0\x05\0\0\0\x01@'
+    transfer(client, 0, Buffer.from(declare, 'latin1'), { handle: 5 })
+    await settle()
+    expect(client.take('disposition')).toMatchObject([{ state: { name: 'declared' } }])
+  })
+
   test('keeps what it has settled from others when the connection breaks during its commit', async () => {
     const { client, state, discharge } = await declaredFor('q')
     transfer(client, 1, messageOf('m'))

@@ -1,6 +1,7 @@
 /** A link to the coordinator: the client begins and ends transactions by messages. [AMQP 1.0 section 4.5] */
 import { ByteReader } from '../shared/byte-reader.ts'
 import { readComposite, readDescriptor } from './codec/composites.ts'
+import { sectionsOf } from './codec/message.ts'
 import { Amqp10Error, asAmqp10Error } from './errors.ts'
 import type { End } from './link.ts'
 import { type Composite, type CompositeOf, Section } from './packets.ts'
@@ -74,11 +75,11 @@ export class CoordinatingLink extends TakingLink {
   }
 }
 
-/** The value in the body of a message. Throws DecodeError. */
+/** The value in the body of a message. Proton sends an empty header and properties before it. Throws DecodeError. */
 function bodyOf(message: Buffer): Composite {
-  const reader = new ByteReader(message)
-  const code = readDescriptor(reader)
-  if (code !== Section.value) {
+  const { start, end } = sectionsOf(message).payload
+  const reader = new ByteReader(message.subarray(start, end))
+  if (start === end || readDescriptor(reader) !== Section.value) {
     throw new Amqp10Error('amqp:invalid-field', 'the coordinator takes values only')
   }
   return readComposite(reader)

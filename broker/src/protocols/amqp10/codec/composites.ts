@@ -34,24 +34,18 @@ for (const [name, { code, fields }] of Object.entries(COMPOSITES)) {
   SHAPES.set(shape.name, { code, fields: shape.fields })
 }
 
-/** The names that descriptors have as symbols, which few clients use. */
-const BY_SYMBOL: Readonly<Record<string, number>> = {
-  'amqp:accepted:list': 0x24,
-  'amqp:rejected:list': 0x25,
-  'amqp:released:list': 0x26,
-  'amqp:modified:list': 0x27,
-  'amqp:source:list': 0x28,
-  'amqp:target:list': 0x29,
-  'amqp:coordinator:list': 0x30,
-  'amqp:header:list': 0x70,
-  'amqp:delivery-annotations:map': 0x71,
-  'amqp:message-annotations:map': 0x72,
-  'amqp:properties:list': 0x73,
-  'amqp:application-properties:map': 0x74,
-  'amqp:data:binary': 0x75,
-  'amqp:amqp-sequence:list': 0x76,
-  'amqp:amqp-value:*': 0x77,
-  'amqp:footer:map': 0x78,
+/** The names that descriptors have as symbols. Few clients use them, but Proton does for transactions. */
+const BY_SYMBOL = new Map([
+  ['amqp:delivery-annotations:map', 0x71],
+  ['amqp:message-annotations:map', 0x72],
+  ['amqp:application-properties:map', 0x74],
+  ['amqp:data:binary', 0x75],
+  ['amqp:amqp-sequence:list', 0x76],
+  ['amqp:amqp-value:*', 0x77],
+  ['amqp:footer:map', 0x78],
+])
+for (const [name, { code }] of SHAPES) {
+  BY_SYMBOL.set(`amqp:${name.replace(/[A-Z]/g, '-$&').toLowerCase()}:list`, code)
 }
 
 const SMALL_ULONG = 0x53
@@ -61,7 +55,7 @@ export function readDescriptor(reader: ByteReader): number {
   if (reader.uint8() !== 0) throw new DecodeError('a described value is missing')
   if (reader.bytes[reader.position] === SMALL_ULONG) return reader.uint16() & 0xff
   const descriptor = readValue(reader)
-  if (descriptor.type === 'symbol') return BY_SYMBOL[descriptor.value] ?? -1
+  if (descriptor.type === 'symbol') return BY_SYMBOL.get(descriptor.value) ?? -1
   if (descriptor.type !== 'ulong') throw new DecodeError('a descriptor is a ulong or a symbol')
   return descriptor.value < 256n ? Number(descriptor.value) : -1
 }
