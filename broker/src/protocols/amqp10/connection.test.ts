@@ -219,6 +219,23 @@ describe('a transaction', () => {
     expect(client.take('disposition')).toMatchObject([{ state: { name: 'declared' } }])
   })
 
+  test('that is over holds no message that is settled in its name', async () => {
+    const { client, state, discharge } = await declaredFor('q')
+    transfer(client, 1, messageOf('m'))
+    await client.receiver(1, address('q'), 1)
+    await discharge()
+    const first = client.take('transfer')[0]?.deliveryId
+    const accepted = { ...state, outcome: { name: 'accepted' } } as const
+    client.send({ name: 'disposition', role: true, first, settled: true, state: accepted })
+    const other = await bench.client('other')
+    expect(client.take('end')).toMatchObject([
+      { error: { condition: 'amqp:transaction:unknown-id' } },
+    ])
+    client.stream.destroy()
+    await other.receiver(0, address('q'))
+    expect(other.take('transfer')).toHaveLength(1)
+  })
+
   test('keeps what it has settled from others when the connection breaks during its commit', async () => {
     const { client, state, discharge } = await declaredFor('q')
     transfer(client, 1, messageOf('m'))

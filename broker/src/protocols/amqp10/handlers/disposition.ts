@@ -35,6 +35,7 @@ export function settleFor(session: Session, disposition: CompositeOf<'dispositio
   const isOver = settled || (state !== undefined && state.name !== 'received')
   if (!isOver) return
   const deliveries = taken(session, first, last)
+  if (state?.name === 'transactionalState') requireOpen(session, state.txnId, deliveries)
   const byLink = groupedByLink(deliveries)
   let left = byLink.length
   // The client forgets its deliveries when it hears of it.
@@ -58,6 +59,20 @@ function groupedByLink(deliveries: readonly Delivery[]): [DeliveringLink, Receiv
     else messages.push(message)
   }
   return [...byLink]
+}
+
+/** Throws Amqp10Error when there is no such transaction. That ends the session, which gives back what is unsettled. */
+function requireOpen(
+  session: Session,
+  txnId: Buffer | undefined,
+  deliveries: readonly Delivery[],
+): void {
+  try {
+    if (deliveries.length > 0) session.endpoint.transactions.find(txnId)
+  } catch (error) {
+    for (const delivery of deliveries) session.unsettled.set(delivery.id, delivery)
+    throw error
+  }
 }
 
 function settle(
