@@ -5,7 +5,7 @@
  * Each broker has a send queue: first in, first out, and what was sent stays in it until the peer has answered. A broken
  * stream sends all of it again. Each destination has a flow (`flows.ts`), which keeps the order while owners change.
  * So nothing that a publisher was promised is lost, it may arrive twice, and it never arrives behind what came later.
- * A queue takes it once, by its stamp (`queues/stamps.ts`).
+ * A queue takes it once, by its stamp (`queues/stamps.ts`). Long, and one idea: the way of a published message.
  */
 import { PagedMap } from '@robust/storage-adapters'
 import { Flow, isHere, type Parcel, type Published, targetOf } from './flows.ts'
