@@ -22,8 +22,9 @@ if (shown !== undefined) {
 
 // A role's own program has its own signals; a second signal ends a command that does not come to its end.
 const isRole = args[1] === 'start' && args[0] !== 'server'
+const [name = '', verb] = args.filter((word) => !word.startsWith('-'))
 // These wait for their input or for storage, and have nothing to undo: the first signal ends them.
-const isSender = args[0] === 'pub' || (args[0] === 'queue' && args[1] === 'send')
+const isSender = name === 'pub' || (name === 'queue' && verb === 'send')
 if (!isRole && !isSender) {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(signal, () => {
@@ -53,5 +54,7 @@ const code = await run(args, {
   exit: (exitCode) => process.exit(exitCode),
 })
 // Clients that wait for an answer that will not come must not hold the command.
-if (code !== undefined && args[0] === 'chaos') process.exit(code)
+if (code !== undefined && ['chaos', 'pub', 'sub', 'bench'].includes(name)) {
+  stdout.write('', () => stderr.write('', () => process.exit(code)))
+}
 if (code !== undefined) process.exitCode = code

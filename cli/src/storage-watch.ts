@@ -1,4 +1,4 @@
-/** A command that waits because storage is away, or has lost data, says so. It goes on waiting, since storage is usually back in seconds. */
+/** A command that waits because storage is away, or has lost data, says so. It goes on waiting for some seconds, since storage is usually back by then. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspectBroker } from './clients.ts'
 import { leaderStatus } from './cluster/readiness.ts'

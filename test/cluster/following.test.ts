@@ -52,14 +52,18 @@ test('/readyz of an idle cluster is 503 while storage is dead, and names it', as
   await expect.poll(readiness, SLOW).toEqual(['200', '200'])
 })
 
-test('topic read --follow waits for storage, and shows each record once', async () => {
+test('topic read --follow waits for storage and shows each record once, while pub gives up', async () => {
   await robust('topic', 'create', 'followed')
   await expect.poll(async () => (await cluster.robust('topic', 'read', 'followed')).code).toBe(0)
   await robust('pub', 'followed', 'before')
   const written = follow('topic', 'read', 'followed', '--follow')
   await expect.poll(written, SLOW).toContain('before')
   await robust('cluster', 'kill', 'storage-1')
+  const senders = ['mqtt', 'amqp'].map((as) => cluster.robust('pub', 'followed', 'x', '--as', as))
   await expect.poll(written, SLOW).toContain('trying again')
+  for (const { code, stderr } of await Promise.all(senders)) {
+    expect([code, stderr]).toEqual([75, expect.stringContaining('error[STORAGE_AWAY]')])
+  }
   await robust('cluster', 'restart', 'storage-1')
   await expect.poll(readiness, SLOW).toEqual(['200', '200'])
   await robust('pub', 'followed', 'later')

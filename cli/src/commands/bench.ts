@@ -86,7 +86,10 @@ export async function bench(context: Context, options: BenchOptions): Promise<nu
     else output.print(textOf(result))
   } finally {
     await client.close()
-    await remove(context, address, options)
+    // An error here would hide the one that has ended the run.
+    await remove(context, address, options).catch(({ message }: Error) =>
+      output.warn(`${address} was not deleted: ${message}`),
+    )
   }
   return received < sent ? exitCodes.failed : exitCodes.ok
 }

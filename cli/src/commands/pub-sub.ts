@@ -6,9 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { requireLeader } from '../cluster/leader.ts'
 import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
-import { CliError, type ErrorId, usageError } from '../errors.ts'
+import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import type { ClientOptions, Connect, Incoming, MessageClient, Server } from '../messages/client.ts'
+import { culpritIn, impatient, reasonOf } from '../messages/impatient.ts'
 import { patiently } from '../patience.ts'
 import { readSecret } from '../secret-input.ts'
 import { provideFor } from './pub-sub-place.ts'
@@ -62,11 +63,7 @@ export async function publish(
   const client = await connect(context, options)
   let sent = 0
   const send = async (line: string): Promise<void> => {
-    await client
-      .publish({ address, payload: Buffer.from(line), retain, headers })
-      .catch((cause: unknown) => {
-        throw failed('REFUSED', `a message to ${address} was not acknowledged`, cause)
-      })
+    await client.publish({ address, payload: Buffer.from(line), retain, headers })
     sent++
   }
   try {
@@ -110,8 +107,10 @@ export async function subscribe(
     const lost = new AbortController()
     const client = await open(context, options, { credentials, onLost: (why) => lost.abort(why) })
     try {
-      await client.subscribe(filter, take).catch((cause: unknown) => {
-        throw failed(hasListened ? 'UNREACHABLE' : 'REFUSED', `cannot listen to ${filter}`, cause)
+      await client.subscribe(filter, take).catch((error: CliError) => {
+        // A broker that has served this filter before is more likely gone than against it.
+        const isPassing = hasListened && error.id === 'REFUSED'
+        throw isPassing ? new CliError('UNREACHABLE', error.failure) : error
       })
       hasListened = true
       output.progress(`listening to ${filter} by ${options.as}; Ctrl-C ends`)
@@ -130,7 +129,7 @@ export async function subscribe(
   return exitCodes.ok
 }
 
-/** Throws UNREACHABLE when nobody lets the client in. */
+/** Throws UNREACHABLE when nobody lets the client in. Its calls reject with errors that can be shown. */
 export async function connect(context: Context, options: MessageOptions): Promise<MessageClient> {
   const credentials = await credentialsOf(options)
   return open(context, options, { credentials, onLost: () => undefined })
@@ -146,9 +145,10 @@ async function open(
   more: Omit<ClientOptions, 'servers'>,
 ): Promise<MessageClient> {
   const { as, user } = options
-  const servers = await serversOf(addressesOf(context, options), as)
+  const placement = addressesOf(context, options)
+  const servers = await serversOf(placement, as)
   const start: Connect = await CLIENTS[as]()
-  return start({ servers, ...more }).catch((cause: unknown) => {
+  const client = await start({ servers, ...more }).catch((cause: unknown) => {
     const where = servers.map(({ host, port }) => `${host}:${port}`).join(', ')
     throw new CliError('UNREACHABLE', {
       message: `no broker lets this client in by ${as} at ${where}`,
@@ -157,15 +157,7 @@ async function open(
       exit: exitCodes.unreachable,
     })
   })
-}
-
-/** Errors of a client library are the broker's no, or its absence; they are no fault of this program. */
-function failed(id: ErrorId, message: string, cause: unknown): CliError {
-  return new CliError(id, { message, cause: reasonOf(cause), exit: exitCodes.failed })
-}
-
-function reasonOf(cause: unknown): string {
-  return cause instanceof Error ? cause.message : String(cause)
+  return impatient(client, () => culpritIn(placement))
 }
 
 /** Throws UNREACHABLE when no broker speaks the protocol, and like requireLeader. */
