@@ -115,6 +115,16 @@ describe('drainBroker', () => {
     })
   })
 
+  test('drainBroker names the nodes that a lost quorum lacks', async () => {
+    const metadata = new Metadata()
+    metadata.set('outcome', 'none')
+    const alone = await serve((done) => done({ code: status.UNAVAILABLE, details: '', metadata }))
+    await expect(drainBroker([nowhere, alone], request)).rejects.toMatchObject({
+      id: 'NO_LEADER',
+      failure: { cause: `it needs a majority, and ${nowhere} cannot be reached` },
+    })
+  })
+
   test('drainBroker says that nobody answers', async () => {
     await expect(drainBroker([nowhere], request)).rejects.toMatchObject({
       id: 'UNREACHABLE',

@@ -273,7 +273,7 @@ export async function askLeader<T>(
 ): Promise<T> {
   const left = [...addresses]
   const asked = new Set<string>()
-  let answered = false
+  const down: string[] = []
   let isUnknown = false
   for (let address = left.shift(); address !== undefined; address = left.shift()) {
     if (asked.has(address)) continue
@@ -285,11 +285,12 @@ export async function askLeader<T>(
       const leader = error.metadata?.get('leader-address')[0]?.toString()
       if (leader) left.unshift(leader)
       else if (!isDown(error) && !isLate(error)) throw refused(address, error)
-      answered ||= leader !== undefined
+      // A node that knows no leader is unavailable too, but tells the outcome.
+      else if (isDown(error) && error.metadata.get('outcome').length === 0) down.push(address)
       isUnknown ||= isLate(error)
     }
   }
-  throw isUnknown ? noAnswer('the Placement Center') : nobodyLeads(addresses, answered)
+  throw isUnknown ? noAnswer('the Placement Center') : nobodyLeads([...asked], down)
 }
 
 function refused(address: string, { code, details }: ServiceError): CliError {
@@ -304,11 +305,17 @@ function refused(address: string, { code, details }: ServiceError): CliError {
   })
 }
 
-/** `answered`: some are there. */
-export function nobodyLeads(addresses: readonly string[], answered: boolean): CliError {
-  if (answered) {
-    const message = 'the Placement Center has no leader at the moment'
-    return new CliError('NO_LEADER', { message, exit: exitCodes.tryAgain })
+/** `down`: those of the addresses at which nobody listens. */
+export function nobodyLeads(addresses: readonly string[], down: readonly string[]): CliError {
+  if (down.length < addresses.length) {
+    return new CliError('NO_LEADER', {
+      message: 'the Placement Center has no leader at the moment',
+      ...(down.length > 0 && {
+        cause: `it needs a majority, and ${down.join(', ')} cannot be reached`,
+      }),
+      hint: 'robust cluster status',
+      exit: exitCodes.tryAgain,
+    })
   }
   return new CliError('UNREACHABLE', {
     message: `no Placement Center node leads and answers at ${addresses.join(', ')}`,

@@ -24,10 +24,11 @@ export async function requireLeader(addresses: readonly string[]): Promise<place
     const replies = repliesOf(answers)
     const leader = leaderAmong(replies)
     if (leader !== undefined) return leader
-    if (answers.every(({ kind }) => kind === 'down')) throw nobodyLeads(addresses, false)
+    const down = addresses.filter((_, at) => answers[at]?.kind === 'down')
+    if (down.length === addresses.length) throw nobodyLeads(addresses, down)
     if (performance.now() > end) {
       const isLate = answers.some(({ kind }) => kind === 'unknown')
-      throw isLate ? noAnswer('the Placement Center') : nobodyLeads(addresses, true)
+      throw isLate ? noAnswer('the Placement Center') : nobodyLeads(addresses, down)
     }
     await sleep(POLL_MS)
   }
