@@ -32,7 +32,7 @@ import {
   putResource,
   resourceHistory,
 } from './resource-calls.ts'
-import { describeStatus, type MemberView, memberAddresses } from './status.ts'
+import { currentAddresses, describeStatus, type MemberView, memberAddresses } from './status.ts'
 import { createToken, enroll, renewCertificate } from './token-calls.ts'
 import type { WatchService } from './watch-service.ts'
 
@@ -117,6 +117,7 @@ export function createPlacementService(options: PlacementServiceOptions): wire.P
     renewCertificate: answer((_, call) =>
       renewCertificate(options, call.getAuthContext().sslPeerCertificate?.raw),
     ),
+    memberAddresses: answer(async () => ({ placementAddresses: currentAddresses(options) })),
     takeSnapshot: answer(() => takeSnapshot(options)),
     backup: (call) => void backup(options, call),
   }

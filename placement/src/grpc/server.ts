@@ -94,6 +94,7 @@ const CALLERS = accessRules(placement.PlacementService, {
   createToken: ['operator'],
   enroll: 'anybody',
   renewCertificate: ['placement', 'storage', 'broker'],
+  memberAddresses: ['storage'],
   takeSnapshot: ['operator'],
   backup: ['operator'],
 })

@@ -2,6 +2,7 @@
 import type { placement as wire } from '@robust/proto'
 import type { MemberHealth, Raft, RaftStatus } from 'raft-ts'
 import type { Leadership } from '../controllers/leadership.ts'
+import { PlacementError } from '../errors.ts'
 import { RESOURCE_KINDS } from '../metadata/resources.ts'
 import type { MetadataMachine } from '../replication/metadata-machine.ts'
 import { toWireMetadata } from './wire.ts'
@@ -26,6 +27,12 @@ export interface MemberView {
 /** Addresses of the members. */
 export function memberAddresses(raft: Raft): string[] {
   return raft.status().members.map(({ address }) => address)
+}
+
+/** A node that was removed, or is cut off, may know only members that are gone. @throws PlacementError NO_LEADER */
+export function currentAddresses({ raft, quorumContactMaxMs }: StatusOptions): string[] {
+  if (hasQuorum(raft.status(), quorumContactMaxMs)) return memberAddresses(raft)
+  throw new PlacementError('NO_LEADER', 'this member has no contact with a majority')
 }
 
 export function describeStatus(options: StatusOptions): wire.StatusReply {
@@ -61,8 +68,7 @@ export function describeStatus(options: StatusOptions): wire.StatusReply {
   }
 }
 
-/** A follower forgets its leader when it has not heard of it for an election time-out. */
-/** Contact with a majority now, or a leader that had it lately. */
+/** Contact with a majority now, or a leader that had it lately. A follower forgets its leader after an election time-out. */
 export function hasQuorum(status: RaftStatus, quorumContactMaxMs: number): boolean {
   if (status.role !== 'leader') return status.leaderId !== undefined
   const { lastQuorumContactMs } = status

@@ -8,9 +8,11 @@ import {
   enroll,
   InternalTls,
   issueCertificate,
+  issuersIn,
   type JoinToken,
   type KeyPair,
   keepCertificate,
+  keepIssuers,
   type PeerRole,
   placement as wire,
 } from '@robust/proto'
@@ -86,6 +88,14 @@ async function create(asked: Asked, as: PeerRole = 'operator'): Promise<JoinToke
   ).finally(() => client.close())
   return { ...reply, role: asked.role, placement: placementAddresses }
 }
+
+test('a storage node learns the members long before its certificate is due', async () => {
+  const folder = await certificates('storage', 's1')
+  const known = address.replace('127.0.0.1', 'localhost')
+  keepIssuers(folder, ['127.0.0.1:1', known])
+  open(folder)
+  await expect.poll(() => issuersIn(folder), { timeout: 20_000 }).toEqual([known, address])
+}, 30_000)
 
 describe('a join token', () => {
   test('lets one node in, once, with the role that it was made for', async () => {

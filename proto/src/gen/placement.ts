@@ -121,6 +121,8 @@ export interface ShardLoad {
   epoch: number;
   /** the last commit that storage has acknowledged to this owner */
   commitNumber: number;
+  /** grows when the figures of a queue change, also without a commit */
+  queueChanges?: number | undefined;
 }
 
 export interface HeartbeatRequest {
@@ -630,6 +632,13 @@ export interface RenewCertificateReply {
   /** PEM */
   certificate: string;
   /** where to ask the next time */
+  placementAddresses: string[];
+}
+
+export interface MemberAddressesRequest {
+}
+
+export interface MemberAddressesReply {
   placementAddresses: string[];
 }
 
@@ -1488,6 +1497,9 @@ export const ShardLoad: MessageFns<ShardLoad> = {
     if (message.commitNumber !== 0) {
       writer.uint32(56).uint64(message.commitNumber);
     }
+    if (message.queueChanges !== undefined) {
+      writer.uint32(64).uint64(message.queueChanges);
+    }
     return writer;
   },
 
@@ -1560,6 +1572,14 @@ export const ShardLoad: MessageFns<ShardLoad> = {
             message.commitNumber = longToNumber(reader.uint64());
             continue;
           }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.queueChanges = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1584,6 +1604,7 @@ export const ShardLoad: MessageFns<ShardLoad> = {
     message.sessions = object.sessions ?? 0;
     message.epoch = object.epoch ?? 0;
     message.commitNumber = object.commitNumber ?? 0;
+    message.queueChanges = object.queueChanges ?? undefined;
     return message;
   },
 };
@@ -6875,6 +6896,104 @@ export const RenewCertificateReply: MessageFns<RenewCertificateReply> = {
   },
 };
 
+function createBaseMemberAddressesRequest(): MemberAddressesRequest {
+  return {};
+}
+
+export const MemberAddressesRequest: MessageFns<MemberAddressesRequest> = {
+  encode(_: MemberAddressesRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MemberAddressesRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMemberAddressesRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<MemberAddressesRequest>): MemberAddressesRequest {
+    return MemberAddressesRequest.fromPartial(base ?? {});
+  },
+  fromPartial(_: DeepPartial<MemberAddressesRequest>): MemberAddressesRequest {
+    const message = createBaseMemberAddressesRequest();
+    return message;
+  },
+};
+
+function createBaseMemberAddressesReply(): MemberAddressesReply {
+  return { placementAddresses: [] };
+}
+
+export const MemberAddressesReply: MessageFns<MemberAddressesReply> = {
+  encode(message: MemberAddressesReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.placementAddresses) {
+      writer.uint32(10).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): MemberAddressesReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMemberAddressesReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.placementAddresses.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<MemberAddressesReply>): MemberAddressesReply {
+    return MemberAddressesReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<MemberAddressesReply>): MemberAddressesReply {
+    const message = createBaseMemberAddressesReply();
+    message.placementAddresses = object.placementAddresses?.map((e) => e) || [];
+    return message;
+  },
+};
+
 function createBaseTakeSnapshotRequest(): TakeSnapshotRequest {
   return {};
 }
@@ -7542,6 +7661,18 @@ export const PlacementService = {
       Buffer.from(RenewCertificateReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): RenewCertificateReply => RenewCertificateReply.decode(value),
   },
+  /** Tells a storage node, which has no heartbeat, where to renew; any node in contact with a majority answers. */
+  memberAddresses: {
+    path: "/robust.placement.v1.Placement/MemberAddresses" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: MemberAddressesRequest): Buffer =>
+      Buffer.from(MemberAddressesRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): MemberAddressesRequest => MemberAddressesRequest.decode(value),
+    responseSerialize: (value: MemberAddressesReply): Buffer =>
+      Buffer.from(MemberAddressesReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): MemberAddressesReply => MemberAddressesReply.decode(value),
+  },
   /** Asks this node, whoever leads: its log up to here is a file then. */
   takeSnapshot: {
     path: "/robust.placement.v1.Placement/TakeSnapshot" as const,
@@ -7630,6 +7761,8 @@ export interface PlacementServer extends UntypedServiceImplementation {
   enroll: handleUnaryCall<EnrollRequest, EnrollReply>;
   /** Extends the certificate that the caller shows; any node that has the authority's key answers. */
   renewCertificate: handleUnaryCall<RenewCertificateRequest, RenewCertificateReply>;
+  /** Tells a storage node, which has no heartbeat, where to renew; any node in contact with a majority answers. */
+  memberAddresses: handleUnaryCall<MemberAddressesRequest, MemberAddressesReply>;
   /** Asks this node, whoever leads: its log up to here is a file then. */
   takeSnapshot: handleUnaryCall<TakeSnapshotRequest, TakeSnapshotReply>;
   /** All metadata, as of a moment after the call. */
@@ -8074,6 +8207,22 @@ export interface PlacementClient extends Client1 {
     metadata: Metadata1,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RenewCertificateReply) => void,
+  ): ClientUnaryCall;
+  /** Tells a storage node, which has no heartbeat, where to renew; any node in contact with a majority answers. */
+  memberAddresses(
+    request: MemberAddressesRequest,
+    callback: (error: ServiceError | null, response: MemberAddressesReply) => void,
+  ): ClientUnaryCall;
+  memberAddresses(
+    request: MemberAddressesRequest,
+    metadata: Metadata1,
+    callback: (error: ServiceError | null, response: MemberAddressesReply) => void,
+  ): ClientUnaryCall;
+  memberAddresses(
+    request: MemberAddressesRequest,
+    metadata: Metadata1,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: MemberAddressesReply) => void,
   ): ClientUnaryCall;
   /** Asks this node, whoever leads: its log up to here is a file then. */
   takeSnapshot(

@@ -28,7 +28,7 @@ import {
   type PeerIdentity,
   type PeerRole,
 } from './identity.ts'
-import { isRenewalDue, renewHere, renewThere } from './renewal.ts'
+import { isRenewalDue, learnIssuers, renewHere, renewThere } from './renewal.ts'
 
 /** The flags `--internal-tls` and `--insecure-internal`. */
 export interface InternalTlsConfig {
@@ -72,6 +72,8 @@ interface Loaded {
 
 const CHECK_MS = 2_000
 const RENEWAL_CHECK_MS = 3_600_000
+/** Nobody replaces all nodes of the Placement Center sooner. */
+const ISSUERS_CHECK_MS = 15_000
 const HANDSHAKE_MS = 10_000
 /** gRPC refuses a connection that has not agreed on it; links do not mind. */
 const PROTOCOLS = ['h2']
@@ -85,6 +87,7 @@ export class InternalTls {
   #stamp: string
   /** Monotonic, ms. */
   #nextRenewalMs = 0
+  #nextIssuersMs = 0
 
   /** Throws CertificateError. */
   constructor(options: InternalTlsOptions) {
@@ -95,6 +98,7 @@ export class InternalTls {
     this.#timer = everyOnGrid(CHECK_MS, () => {
       this.#check()
       void this.#renew()
+      void this.#followIssuers()
     })
   }
 
@@ -232,6 +236,15 @@ export class InternalTls {
     } catch (error) {
       onNotRenewed(error as Error)
     }
+  }
+
+  /** Brokers hear of new members with their heartbeats, and members know each other. A storage node has to ask. */
+  async #followIssuers(): Promise<void> {
+    if (performance.now() < this.#nextIssuersMs) return
+    if (this.#loaded.identities.some(({ role }) => role !== 'storage')) return
+    this.#nextIssuersMs = Number.POSITIVE_INFINITY
+    await learnIssuers(this.#options.directory, this.towards('placement').credentials)
+    this.#nextIssuersMs = performance.now() + ISSUERS_CHECK_MS
   }
 
   #check(): void {

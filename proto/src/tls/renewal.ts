@@ -6,7 +6,11 @@ import { X509Certificate } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type ChannelCredentials, Metadata } from '@grpc/grpc-js'
-import { PlacementClient, type RenewCertificateReply } from '../gen/placement.ts'
+import {
+  type MemberAddressesReply,
+  PlacementClient,
+  type RenewCertificateReply,
+} from '../gen/placement.ts'
 import { certifyKey, type KeyPair, replaceFile } from './authority.ts'
 import { FILES, identitiesIn } from './identity.ts'
 
@@ -65,7 +69,11 @@ export async function renewThere(folder: string, credentials: ChannelCredentials
   const reasons: string[] = []
   for (const address of issuersIn(folder)) {
     try {
-      const { certificate, placementAddresses } = await ask(address, credentials)
+      const { certificate, placementAddresses } = await ask<RenewCertificateReply>(
+        address,
+        credentials,
+        (client, ...rest) => client.renewCertificate({}, new Metadata(), ...rest),
+      )
       replace(folder, certificate)
       keepIssuers(folder, [...new Set([address, ...placementAddresses])])
       return
@@ -76,13 +84,40 @@ export async function renewThere(folder: string, credentials: ChannelCredentials
   throw new Error(reasons.join('; ') || `${join(folder, ISSUERS)} names no Placement Center node`)
 }
 
-function ask(address: string, credentials: ChannelCredentials): Promise<RenewCertificateReply> {
+/** Asks the Placement Center's nodes in turn who its members are, and keeps that. Never rejects. */
+export async function learnIssuers(folder: string, credentials: ChannelCredentials): Promise<void> {
+  try {
+    const known = issuersIn(folder)
+    for (const address of known) {
+      const reply = await ask<MemberAddressesReply>(address, credentials, (client, ...rest) =>
+        client.memberAddresses({}, new Metadata(), ...rest),
+      ).catch(() => undefined)
+      if (reply === undefined) continue
+      // The address that has answered stays, since it may be a name that leads to any member.
+      const members = [...new Set([address, ...reply.placementAddresses])]
+      if (members.join() !== known.join()) updateIssuers(folder, members)
+      return
+    }
+  } catch {
+    // The file cannot be read, and the renewal will say so.
+  }
+}
+
+type Invoke<Reply> = (
+  client: PlacementClient,
+  options: { readonly deadline: number },
+  done: (error: Error | null, reply: Reply) => void,
+) => unknown
+
+function ask<Reply>(
+  address: string,
+  credentials: ChannelCredentials,
+  invoke: Invoke<Reply>,
+): Promise<Reply> {
   const client = new PlacementClient(address, credentials, { 'grpc.enable_http_proxy': 0 })
-  return new Promise<RenewCertificateReply>((resolve, reject) => {
+  return new Promise<Reply>((resolve, reject) => {
     const options = { deadline: Date.now() + TIMEOUT_MS }
-    client.renewCertificate({}, new Metadata(), options, (error, reply) =>
-      error ? reject(error) : resolve(reply),
-    )
+    invoke(client, options, (error, reply) => (error ? reject(error) : resolve(reply)))
   }).finally(() => client.close())
 }
 
