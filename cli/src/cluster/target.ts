@@ -1,5 +1,6 @@
 /** Which cluster a command is for, and who gives it. */
 
+import type { placement as wire } from '@robust/proto'
 import { type Context, defaultCluster, requireCluster } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
@@ -54,6 +55,19 @@ function findAddresses(
   if (meant === undefined) actBy(undefined)
   else actFor(meant)
   return addresses
+}
+
+/** Commands reach a cluster of other machines by any member, also when the one that was named first is gone. */
+export function rememberMembers(
+  { store }: Context,
+  state: ClusterState,
+  replies: Iterable<Pick<wire.StatusReply, 'role' | 'hasQuorum' | 'members'>>,
+): void {
+  if (state.isElsewhere !== true) return
+  const leader = [...replies].find(({ role, hasQuorum }) => role === 'leader' && hasQuorum)
+  const members = leader?.members.map(({ address }) => address) ?? []
+  const isKnown = members.every((address) => state.externalPlacement.includes(address))
+  if (!isKnown) store.write({ ...state, externalPlacement: members })
 }
 
 /** Throws UNREACHABLE when none of the cluster's processes runs. */

@@ -4,9 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { storiesOf } from '@robust/console'
 import { askCluster } from '../cluster/ask.ts'
 import { placementOf } from '../cluster/launch.ts'
-import { startWords } from '../cluster/target.ts'
+import { rememberMembers, startWords } from '../cluster/target.ts'
 import {
-  type Answers,
   type ClusterView,
   type Health,
   type Load,
@@ -29,7 +28,7 @@ const exits: Readonly<Record<Health, number>> = {
 export async function clusterStatus(context: Context, options: { name?: string }): Promise<number> {
   const { output, format } = context
   const answers = await askCluster(requireCluster(context, options.name))
-  rememberMembers(context, answers)
+  rememberMembers(context, answers.state, answers.placement.values())
   const view = viewCluster(answers)
   if (format === 'json') output.json(view)
   else if (view.health === 'stopped') {
@@ -37,17 +36,6 @@ export async function clusterStatus(context: Context, options: { name?: string }
     output.print(`start it: ${context.command} ${startWords(answers.state)}`)
   } else output.print(formatView(view, output.paint, format === 'wide'))
   return exits[view.health]
-}
-
-/** Commands reach a cluster of other machines by any member, also when the one that was named first is gone. */
-function rememberMembers({ store }: Context, { state, placement }: Answers): void {
-  if (state.isElsewhere !== true) return
-  const leader = [...placement.values()].find(
-    ({ role, hasQuorum }) => role === 'leader' && hasQuorum,
-  )
-  const members = leader?.members.map(({ address }) => address) ?? []
-  const isKnown = members.every((address) => state.externalPlacement.includes(address))
-  if (!isKnown) store.write({ ...state, externalPlacement: members })
 }
 
 interface WatchOptions {

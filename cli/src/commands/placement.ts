@@ -3,8 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { placement } from '@robust/proto'
 import { noAnswer } from '../answers.ts'
 import { placementMetrics } from '../clients.ts'
-import { addressesOf, type TargetOptions } from '../cluster/target.ts'
-import { type Context, throwIfInterrupted } from '../context.ts'
+import { addressesOf, rememberMembers, type TargetOptions } from '../cluster/target.ts'
+import { type Context, requireCluster, throwIfInterrupted } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { tableFor } from '../output.ts'
@@ -134,6 +134,11 @@ export async function placementRemove(
   nodeId: string,
   options: PlacementOptions,
 ): Promise<number> {
+  // The node that goes may be the last one that the context knows.
+  const { replies } = await lookAtCenter(addressesOf(context, options))
+  if (options.placement === undefined) {
+    rememberMembers(context, requireCluster(context, options.name), replies.values())
+  }
   const addresses = addressesOf(context, options)
   await until(context, endOf(options), () => removeMember(addresses, nodeId))
   if (context.format === 'json') context.output.json({ node: nodeId, removed: true })
