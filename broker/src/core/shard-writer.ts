@@ -116,6 +116,7 @@ export class ShardWriter {
   /** Each pause is the function that tells its caller that no commit is in flight. */
   #pauses: readonly (() => void)[] = []
   #observers: readonly CommitObserver[] = []
+  readonly #onAbandoned = new Set<() => void>()
 
   constructor(options: ShardWriterOptions) {
     this.shard = options.shard
@@ -321,6 +322,13 @@ export class ShardWriter {
     this.#queue = []
     for (const staged of queue) for (const done of staged.done) done('lost')
     this.#wakeIdle()
+    for (const end of this.#onAbandoned) end()
+  }
+
+  /** Ends what lives on the shard without being one of its parts, unless the returned function was called. */
+  onAbandoned(end: () => void): () => void {
+    this.#onAbandoned.add(end)
+    return () => this.#onAbandoned.delete(end)
   }
 
   /** The operations that collect for the next commit; a new set when it is full or `clashes`. */

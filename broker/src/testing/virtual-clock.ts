@@ -31,6 +31,11 @@ export class VirtualClock implements Clock {
     queueMicrotask(run)
   }
 
+  /** Until the last timer that is set; 0: none is. */
+  get longestWaitMs(): number {
+    return Math.max(0, ...this.#timers.map(({ at }) => at - this.#now))
+  }
+
   /** Runs what falls due, in order, and lets promises settle in between. */
   async advance(ms: number): Promise<void> {
     const end = this.#now + ms

@@ -47,6 +47,11 @@ export function shareKey(log: string, group: string): string {
   return `${part(log, 'share')}${group}`
 }
 
+export function groupOfShareKey(key: string): string {
+  const mark = '\u0000share\u0000'
+  return key.slice(key.indexOf(mark, ROOT.length) + mark.length)
+}
+
 /** The key of the offsets at which the epochs of its owners begin. */
 export function epochsKey(log: string): string {
   return part(log, 'epochs')

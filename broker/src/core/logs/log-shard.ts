@@ -116,6 +116,10 @@ export class LogShard {
     this.#opened.delete(name)
   }
 
+  isDeleted(name: string): boolean {
+    return this.#options.isDeleted(name)
+  }
+
   /** The report of a log that is open here. */
   report(name: string): LogReport | undefined {
     return this.#opened.get(name)?.report

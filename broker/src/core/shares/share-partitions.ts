@@ -13,7 +13,7 @@ import {
 import { BrokerError } from '../errors.ts'
 import type { HostedShard, HostedShards } from '../hosted-shard.ts'
 import { SHARES_KEPT_MAX } from '../limits.ts'
-import { shareKey } from '../logs/log-keys.ts'
+import { groupOfShareKey, shareKey } from '../logs/log-keys.ts'
 import type { PartitionLog } from '../logs/partition-log.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Directory } from '../ports/directory.ts'
@@ -32,6 +32,7 @@ import {
 import { MessageGroups } from './message-groups.ts'
 import { ReadAhead } from './read-ahead.ts'
 
+export { SHARES_KEPT_MAX } from '../limits.ts'
 export type { DeliveryLimits, GivenUp, Holder, Verdict } from './deliveries.ts'
 export { type NewRecord, recordsWithin, type StoredRecord } from './records-within.ts'
 
@@ -106,6 +107,9 @@ interface SharePartitionOptions {
   readonly clock: Clock
   readonly bury: (givenUp: readonly GivenUp[]) => Promise<void>
   readonly isAlive: SharePartitionsOptions['isAlive']
+  readonly log: string
+  /** The shard is owned here no more, or the topic is deleted. */
+  readonly onLost: () => void
 }
 
 export class SharePartition {
@@ -127,9 +131,12 @@ export class SharePartition {
   /** When it was opened last, by the clock. */
   openedAtMs: number
   #timer: Timer | undefined
+  readonly #log: string
+  readonly #onLost: () => void
+  readonly #leaveShard: () => void
 
   constructor(
-    { hosted, key, clock, bury, isAlive }: SharePartitionOptions,
+    { hosted, key, log, clock, bury, isAlive, onLost }: SharePartitionOptions,
     deliveries: Deliveries,
     origin: Omit<ShareOrigin, 'startOffset'>,
   ) {
@@ -141,6 +148,9 @@ export class SharePartition {
     this.deliveries = deliveries
     this.origin = origin
     this.openedAtMs = clock.nowMs()
+    this.#log = log
+    this.#onLost = onLost
+    this.#leaveShard = hosted.writer.onAbandoned(() => this.#end())
     this.#letGo()
     this.#watch()
   }
@@ -152,8 +162,19 @@ export class SharePartition {
   /** Nothing of it is written any more, and whoever waits opens the partition anew. */
   drop(): void {
     this.#isDropped = true
+    this.#leaveShard()
     this.#timer?.cancel()
     this.#tell()
+  }
+
+  #end(): void {
+    this.drop()
+    this.#onLost()
+  }
+
+  /** Timers go on without any member, and would write the key of a deleted log again. */
+  #endIfDeleted(): void {
+    if (this.#hosted.logs.isDeleted(this.#log)) this.#end()
   }
 
   /** Nothing is under way, nobody waits, and what is stored is up to date. */
@@ -362,6 +383,7 @@ export class SharePartition {
         return
       } catch {
         await new Promise<void>((resolve) => this.#clock.after(BURY_RETRY_MS, resolve))
+        this.#endIfDeleted()
       }
     }
   }
@@ -376,6 +398,8 @@ export class SharePartition {
     if (nextMs === undefined || this.isLost) return
     const waitMs = Math.max(1, nextMs - this.#clock.nowMs())
     this.#timer = this.#clock.after(waitMs, () => {
+      this.#endIfDeleted()
+      if (this.isLost) return
       if (this.deliveries.expire(this.#clock.nowMs(), this.#isAlive)) this.#freed()
       else this.#watch()
     })
@@ -421,9 +445,14 @@ export class SharePartitions {
     if (this.#opened.get(key) !== before) return this.open(place, origin, beginAt)
     // The copy of an earlier origin would overwrite the key when its locks end.
     known?.drop()
-    const opened = this.#load({ hosted, key, place }, origin, beginAt)
+    const opened = this.#load({ hosted, key, log, place }, origin, beginAt)
     this.#opened.set(key, opened)
     return opened
+  }
+
+  /** Names the group of each partition that is kept in memory. */
+  groups(): readonly string[] {
+    return Array.from(this.#opened.keys(), groupOfShareKey)
   }
 
   /** Forgets all that the group has done and has. False: the partition is not owned here, or the outcome is unknown. */
@@ -474,7 +503,12 @@ export class SharePartitions {
   }
 
   async #load(
-    { hosted, key, place }: { hosted: HostedShard; key: string; place: SharePlace },
+    {
+      hosted,
+      key,
+      log,
+      place,
+    }: { hosted: HostedShard; key: string; log: string; place: SharePlace },
     origin: ShareOrigin,
     beginAt: () => Promise<number>,
   ): Promise<SharePartition> {
@@ -483,8 +517,9 @@ export class SharePartitions {
     const { groupId, resets, startOffset } = origin
     const isKnown = stored !== undefined && isOf(stored, origin)
     const from = isKnown ? stored : { start: startOffset ?? (await beginAt()), runs: [] }
+    const onLost = () => void this.#forgetLost(key)
     const made = new SharePartition(
-      { hosted, key, clock, isAlive, bury: (givenUp) => bury(place, givenUp) },
+      { hosted, key, log, clock, isAlive, onLost, bury: (givenUp) => bury(place, givenUp) },
       new Deliveries(() => limits(place.group), from),
       { groupId, resets },
     )
@@ -496,6 +531,13 @@ export class SharePartitions {
   async #read(shard: number, key: string): Promise<StoredShare | undefined> {
     const found = await readable(this.#options.storage.get(shard, key))
     return found === undefined ? undefined : decodeJson<StoredShare>(found)
+  }
+
+  /** The copy would keep all of its shard in memory. */
+  async #forgetLost(key: string): Promise<void> {
+    const opened = this.#opened.get(key)
+    const one = await opened?.catch(() => undefined)
+    if (one?.isLost === true && this.#opened.get(key) === opened) this.#opened.delete(key)
   }
 
   async #forget(): Promise<void> {

@@ -78,3 +78,20 @@ test.each(['waits for it', 'has just opened it'])(
     expect((await open('g')) === first).toBe(true)
   },
 )
+
+test('a group keeps its number of retries while it has a lease, however many others pop', async () => {
+  const topic = bench.topics.get('default', 'orders') ?? expect.unreachable()
+  const served = (await bench.services.topics.serve(topic, 0)) ?? expect.unreachable()
+  await bench.logs.append(served, batchOf(['=one']))
+  const how = { topic: topic.id, partitions: [0], messagesMax: 1, lockMs: 10_000, waitMs: 0 }
+  const rest = { filter: undefined, host: '7f00000100002a9f', keeper: undefined, isOrdered: false }
+  const pop = async (group: string, retriesMax: number) => {
+    const asked = { ...how, ...rest, group, lease: group, retriesMax }
+    await Promise.all([bench.services.calls.ask(0, ['pop', asked]), bench.logs.commit()])
+  }
+  await pop('g', 0)
+  for (let at = 0; at < 3 * SHARES_KEPT_MAX; at++) await pop(`other-${at}`, 16)
+  await bench.logs.clock.advance(10_001)
+  await bench.logs.commit()
+  expect(bench.topics.get('default', '%DLQ%g')).toBeDefined()
+})

@@ -208,6 +208,26 @@ describe('a lease', () => {
     expect(await take('two')).toEqual([])
   })
 
+  test('leaves no timer at an owner that has given up the shard', async () => {
+    await send('a')
+    await take('one', { lockMs: 3_600_000 })
+    expect(bench.logs.clock.longestWaitMs).toBeGreaterThan(3_000_000)
+    bench.logs.writer.abandon()
+    expect(bench.logs.clock.longestWaitMs).toBeLessThan(3_000_000)
+  })
+
+  test('ends with its topic, and leaves nothing in storage', async () => {
+    await send('a')
+    await take('one')
+    const log = `topic/${topicOf('orders').id}/0`
+    bench.topics.remove('default', 'orders')
+    bench.logs.deleted.add(log)
+    await Promise.all([bench.logs.shard.drop(log), bench.logs.commit()])
+    const put = vi.spyOn(bench.logs.writer, 'put')
+    await bench.logs.clock.advance(LOCK_MS + 1)
+    expect(put.mock.calls.filter(([key]) => key.includes('share'))).toEqual([])
+  })
+
   test('lasts while its client is connected to the broker that gave it', async () => {
     const client = { clientId: 'c', remote: '', version: 0, producers: [], consumers: [] }
     const channel = { groupChanged: () => undefined, checkTransaction: () => undefined }

@@ -95,6 +95,14 @@ async function moved(): Promise<void> {
   client = await bench.connect()
 }
 
+test('a coordinator that stops leaves no timer of a member', async () => {
+  await member()
+  const { clock } = bench.logs
+  expect(clock.longestWaitMs).toBe(10_000)
+  bench.services.coordinator.stop()
+  expect(clock.longestWaitMs).toBeLessThan(10_000)
+})
+
 describe('offsets', () => {
   test('are there for the next coordinator, but not for a topic made anew', async () => {
     expect(await commit(42)).toBe(0)

@@ -45,6 +45,7 @@ export class Coordinator {
 
   stop(): void {
     this.#timer?.cancel()
+    for (const [name, known] of this.#groups) this.#leave(name, known)
   }
 
   newMemberId(name: string): string {

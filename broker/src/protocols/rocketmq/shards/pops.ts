@@ -10,6 +10,7 @@ import {
   type GivenUp,
   type Holder,
   recordsWithin,
+  SHARES_KEPT_MAX,
   type SharePartition,
   type SharePartitions,
   type SharePlace,
@@ -120,7 +121,6 @@ export interface Queue {
 /** Groups of other protocols may have the same names. */
 const PREFIX = 'rocketmq/'
 const LOCK_MS = 60_000
-const RULES_MAX = 10_000
 /** They are all one group of that name: nothing begins anew but by a new topic. */
 const ORIGIN = { groupId: '', resets: 0, startOffset: undefined }
 
@@ -128,14 +128,16 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
   readonly #options: PopsOptions
   readonly #shares: SharePartitions
   /** Most retries, by group, as members have brought them along. */
-  readonly #retriesMax = new Map<string, number>()
+  #retriesMax = new Map<string, number>()
+  /** The same of as many groups before those, and of all that have a queue open: their leases end without a request. */
+  #retriesBefore = new Map<string, number>()
 
   constructor(options: PopsOptions) {
     this.#options = options
     this.#shares = options.newShares({
       limits: (group) => ({
         lockMs: LOCK_MS,
-        deliveriesMax: 1 + (this.#retriesMax.get(plainGroupOf(group)) ?? RETRIES_MAX),
+        deliveriesMax: 1 + (this.#retriesOf(plainGroupOf(group)) ?? RETRIES_MAX),
         // Messages of a lite topic may be far from each other.
         inFlightMax: isLiteGroup(group) ? Number.POSITIVE_INFINITY : POPPED_MAX,
         countsOpenOnly: true,
@@ -148,8 +150,19 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
   }
 
   noteRetries({ group, retriesMax }: Pick<PopAsked, 'group' | 'retriesMax'>): void {
-    if (this.#retriesMax.size >= RULES_MAX) this.#retriesMax.clear()
+    if (this.#retriesMax.size >= SHARES_KEPT_MAX) {
+      for (const open of this.#shares.groups().map(plainGroupOf)) {
+        const retries = this.#retriesOf(open)
+        if (retries !== undefined) this.#retriesMax.set(open, retries)
+      }
+      this.#retriesBefore = this.#retriesMax
+      this.#retriesMax = new Map()
+    }
     this.#retriesMax.set(`${PREFIX}${group}`, retriesMax)
+  }
+
+  #retriesOf(group: string): number | undefined {
+    return this.#retriesMax.get(group) ?? this.#retriesBefore.get(group)
   }
 
   readonly pop: Answering['pop'] = (asked, { signal }) =>
@@ -299,7 +312,8 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
     const plain = plainGroupOf(group)
     // The first request at a new owner may be one that brings no settings along, and leases end by themselves from then on.
     if (!this.#retriesMax.has(`${PREFIX}${plain}`)) {
-      this.noteRetries({ group: plain, retriesMax: await retriesOf(plain) })
+      const retriesMax = this.#retriesBefore.get(`${PREFIX}${plain}`) ?? (await retriesOf(plain))
+      this.noteRetries({ group: plain, retriesMax })
     }
     const place = { topic, partition, group: `${PREFIX}${group}` }
     const share = await this.#shares.open(place, ORIGIN, async () => {
