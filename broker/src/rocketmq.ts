@@ -22,6 +22,7 @@ import type { Topics } from './core/topics/topics.ts'
 import { dueAddress, dueRecord } from './due-records.ts'
 import { compileSelector, Untyped } from './functions/filtering.ts'
 import { clientLinks } from './protocols/rocketmq/client-links.ts'
+import { withoutDead } from './protocols/rocketmq/members.ts'
 import { RocketMqServer } from './protocols/rocketmq/server.ts'
 import type { ServicesOptions } from './protocols/rocketmq/services.ts'
 import type { AdmissionPort } from './protocols/shared/admission.ts'
@@ -69,6 +70,7 @@ export function composeRocketMq(parts: RocketMqParts): RocketMqServer {
 function rocketMqTenant(parts: RocketMqParts, tenant: string): ServicesOptions {
   const { metadata, placement, mesh, messaging, limits } = parts
   const isMember = (): boolean => placement.leaseValid
+  const isLinked = (node: string) => node === metadata.self || mesh.streamOf(node) !== undefined
   const given = { ...parts, directory: metadata, peers: mesh, clock: systemClock, isMember }
   // Clients that have a namespace put it before every name. A tenant's own name is the tenant itself.
   const naming = tenant === DEFAULT_TENANT ? {} : { tenant, namespace: `${tenant}%` }
@@ -80,7 +82,10 @@ function rocketMqTenant(parts: RocketMqParts, tenant: string): ServicesOptions {
     audit: actionRecorder(parts),
     topics: new TopicLogs({ ...given, ...naming, definitions: new PlacedTopics(given) }),
     shards: new ShardServices({ ...given, name: qualified(tenant, 'rocketmq') }),
-    members: { nodes: (listenerName) => nodesOf(metadata, listenerName), hashOf },
+    members: {
+      nodes: (listenerName) => withoutDead(nodesOf(metadata, listenerName), isLinked),
+      hashOf,
+    },
     isMember: (node) => metadata.nodes().some(({ nodeId }) => nodeId === node),
     links: clientLinks(messaging, systemClock, tenant),
     newShares: (how) => new SharePartitions({ ...given, ...how, clock: wallClock }),

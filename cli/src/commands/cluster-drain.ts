@@ -57,6 +57,7 @@ export async function drainNode(
       ? `${command} cluster kill ${wanted} --signal SIGTERM`
       : 'send its process SIGTERM'
     output.print(`to stop it: ${stop}`)
+    output.print('  with producers of RocketMQ wait 30 s first: they keep a route for so long')
     output.print(`to use it again: ${command} cluster undrain ${wanted}`)
   }
   return exitCodes.ok

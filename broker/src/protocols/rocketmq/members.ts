@@ -22,6 +22,18 @@ const EVERY_INTERFACE: readonly string[] = ['0.0.0.0', '::', '']
 const REMOTING = 'rocketmq'
 export const GRPC = 'rocketmq-grpc'
 
+/**
+ * A dead broker is a member for seconds after its links have broken, and a client that is told of it then keeps it for half a
+ * minute more. A broker that reaches no majority is more likely cut off itself, and must not leave its clients only itself.
+ */
+export function withoutDead(
+  nodes: readonly MemberNode[],
+  isLinked: (node: string) => boolean,
+): readonly MemberNode[] {
+  const linked = nodes.filter(({ node }) => isLinked(node))
+  return 2 * linked.length > nodes.length ? linked : nodes
+}
+
 export class Members {
   readonly #options: MembersOptions
 
