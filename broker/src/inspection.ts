@@ -113,8 +113,9 @@ export function protocolLoad(
 }
 
 export function shardCounters(hosted: HostedShards): ShardCounters[] {
-  return [...hosted.all()].map(({ shard, epoch, writer, sessions }) => {
+  return [...hosted.all()].map(({ shard, epoch, writer, sessions, queues }) => {
     const { commits, operations, bytes, commitNumber } = writer
-    return { shard, epoch, commits, operations, bytes, commitNumber, sessions: sessions.size }
+    const kept = { sessions: sessions.size, queueChanges: queues.changes.total }
+    return { shard, epoch, commits, operations, bytes, commitNumber, ...kept }
   })
 }

@@ -192,6 +192,21 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByRole('link', { name: 'latecomer' }).waitFor({ timeout: 20_000 })
   })
 
+  test('pages of queues ask nothing at rest, and show a lease that begins and ends', async () => {
+    await cluster.robust('queue', 'create', 'resting')
+    await cluster.robust('queue', 'send', 'resting', 'x')
+    const [list, detail] = [await open('/queues?filter=resting'), await open('/queues/resting')]
+    let askedAtMs = Date.now()
+    for (const { page } of [list, detail]) page.on('request', () => (askedAtMs = Date.now()))
+    await vi.waitUntil(() => Date.now() - askedAtMs > 4_000, { timeout: 60_000 })
+    const counts = async () => (await list.page.getByRole('cell').allInnerTexts()).slice(1, 3)
+    const age = () => list.page.getByRole('cell').nth(4).textContent()
+    await expect.poll(age, { timeout: 60_000 }).not.toBe(await age())
+    await cluster.robust('queue', 'receive', 'resting', '--keep', '--lease', '6s')
+    await expect.poll(counts, { timeout: 20_000 }).toEqual(['0', '1'])
+    await expect.poll(counts, { timeout: 20_000 }).toEqual(['1', '0'])
+  })
+
   test('keys lead to pages and to what is looked for', async () => {
     const { page } = await open('/')
     await page.getByRole('heading', { name: 'Overview' }).waitFor()

@@ -30,6 +30,7 @@ import type { ShardChange } from '../core/router.ts'
 import type { AppendOutcome, ShardWriter } from '../core/shard-writer.ts'
 import { unqualified } from '../core/tenants.ts'
 import { type CommitResources, Commits } from './commits.ts'
+import { CountChanges } from './count-changes.ts'
 import type { Forward, RouteLetter } from './departures.ts'
 import type { MemoryBudget } from './priority-log.ts'
 import { PushConsumers } from './push-consumers.ts'
@@ -108,6 +109,7 @@ const EMPTY = { ready: 0, inFlight: 0, delayed: 0, bytes: 0, oldestAgeMs: 0, con
 type RetireRequest = Extract<QueueRequest, { kind: 'retire' }>
 
 export class QueueShard implements HostedQueues {
+  readonly changes = new CountChanges()
   readonly #options: QueueShardOptions
   readonly #queues = new Map<string, Promise<Queue>>()
   readonly #opened = new Map<string, Queue>()
@@ -196,6 +198,9 @@ export class QueueShard implements HostedQueues {
     if (request.kind === 'figures' && this.#unused.has(name))
       return { kind: 'figures', figures: EMPTY }
     const queue = await this.#find(name, knownAt)
+    // Whoever is told figures that are gone again before the next round has to hear of that too.
+    if (request.kind === 'figures')
+      return queue.handle(request).finally(() => this.changes.look(queue))
     if (request.kind === 'retire') return this.#retire(queue, request)
     if (this.#retired.has(queue) && isNew(request)) throw moved()
     if (isTaking(request)) {
@@ -511,6 +516,7 @@ export class QueueShard implements HostedQueues {
       const nowMs = this.#options.clock.nowMs()
       for (const queue of this.#opened.values()) {
         queue.traffic.sample(nowMs)
+        this.changes.look(queue)
         if (queue.isBusy) void queue.maintain().catch((error: unknown) => this.#failed(error))
       }
       this.#temporary.care()

@@ -9,6 +9,7 @@ afterEach(() => void vi.useRealTimers())
 const AT_REST = {
   metadataIndex: 7,
   commitNumber: 3,
+  queueChanges: 0,
   connections: 2,
   opened: 5,
   messagesIn: 9,
@@ -19,8 +20,9 @@ const AT_REST = {
 }
 
 function lookOf(now: typeof AT_REST): Look {
-  const { metadataIndex, commitNumber, cpuFraction, health, hasReports, ...totals } = now
-  const report = { cpuFraction, shards: [{ commitNumber }], protocols: [totals] }
+  const { metadataIndex, commitNumber, queueChanges, cpuFraction, health, hasReports, ...totals } =
+    now
+  const report = { cpuFraction, shards: [{ commitNumber, queueChanges }], protocols: [totals] }
   return {
     overview: {
       clusterId: 'c',
@@ -40,6 +42,7 @@ test.each([
   [{ cpuFraction: 0.2 }, 0],
   [{ metadataIndex: 8 }, 1],
   [{ commitNumber: 4 }, 1],
+  [{ queueChanges: 1 }, 1],
   [{ connections: 1 }, 1],
   [{ opened: 6 }, 1],
   [{ messagesIn: 10 }, 1],

@@ -106,12 +106,12 @@ export class OverviewFeed {
   }
 }
 
-/** A text that changes with the metadata, with every commit, connection and message. Undefined: nobody can tell. */
+/** A text that changes with the metadata, with every commit, connection, message and count of a queue. Undefined: nobody can tell. */
 function stateOf({ overview, reports, metadataIndex }: Look): string | undefined {
   if (reports === undefined || overview.health !== 'healthy') return undefined
   const counts = reports.map(({ report }) => [
     report?.protocols,
-    report?.shards.map(({ commitNumber }) => commitNumber),
+    report?.shards.map(({ commitNumber, queueChanges = 0 }) => commitNumber + queueChanges),
   ])
   return JSON.stringify([metadataIndex, counts])
 }

@@ -30,6 +30,7 @@ export interface ShardCounters {
   readonly sessions: number
   /** The last commit that storage has acknowledged. */
   readonly commitNumber: number
+  readonly queueChanges?: number
 }
 
 /** Each sample wakes the process up, so there are few. */
@@ -97,6 +98,7 @@ export function shardRates(
       sessions: now.sessions,
       epoch: now.epoch,
       commitNumber: now.commitNumber,
+      queueChanges: now.queueChanges,
     }
   })
 }

@@ -19,8 +19,11 @@ const ROLES: Readonly<Record<string, string>> = {
 }
 const MOVE_MS = 1_500
 
+/** The stream knows nothing of the supervisor. */
+const SUPERVISOR = { everyMs: 500, holdsMs: () => 0 }
+
 export function BreakItPage() {
-  const { data, error, again } = usePolled<LocalState>('local', { everyMs: 500 })
+  const { data, error, again } = usePolled<LocalState>('local', SUPERVISOR)
   const roles = Array.from(new Set(data?.nodes.map(({ role }) => role)))
   return (
     <>

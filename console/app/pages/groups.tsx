@@ -5,13 +5,13 @@ import type { GroupState, GroupSummary, Page } from '../../src/answers.ts'
 import { Chart } from '../parts/chart.tsx'
 import { act } from '../parts/notice.tsx'
 import { Badge, Card, Fact, Facts, Head, TryIt } from '../parts/pieces.tsx'
-import { usePaged, usePolled } from '../parts/polled.ts'
+import { SELDOM, usePaged, usePolled } from '../parts/polled.ts'
 import { List, Table } from '../parts/table.tsx'
 import { ask, named, visitor } from '../request.ts'
 import { whole } from '../words.ts'
 
 export function GroupsPage() {
-  const list = usePaged<GroupSummary & { readonly node: string }>('groups')
+  const list = usePaged<GroupSummary & { readonly node: string }>('groups', SELDOM)
   return (
     <>
       <Head title="Groups" />
@@ -51,9 +51,15 @@ function lagOf({ offset, endOffset }: Offset): number | null {
   return offset === null ? null : Math.max(0, endOffset - offset)
 }
 
+/** A group that balances anew writes nothing until it is done. */
+const untilNextLook = ({ members }: GroupState) => (members === 0 ? SELDOM.holdsMs() : 5_000)
+
 export function GroupPage() {
   const name = useRoute().params['name'] ?? ''
-  const { data, error, again } = usePolled<GroupState>(`groups/${named(name)}`, { everyMs: 1_000 })
+  const { data, error, again } = usePolled<GroupState>(`groups/${named(name)}`, {
+    everyMs: 1_000,
+    holdsMs: untilNextLook,
+  })
   const lag = data?.offsets.reduce((sum, one) => sum + (lagOf(one) ?? 0), 0)
   const seen = useHistory(name, lag)
   const before = data?.lags.filter(({ timeMs }) => timeMs < (seen[0]?.timeMs ?? Date.now()))

@@ -7,7 +7,7 @@ import { endpointsHere } from '../live.ts'
 import { type Listed, Messages } from '../parts/messages.tsx'
 import { act } from '../parts/notice.tsx'
 import { BrokerName, Card, Commands, Fact, Facts, Head, TryIt } from '../parts/pieces.tsx'
-import { ON_CHANGE, usePaged, usePolled } from '../parts/polled.ts'
+import { FOR_EVER, usePaged, usePolled } from '../parts/polled.ts'
 import { List, Table } from '../parts/table.tsx'
 import { ask, named, query, RequestError, visitor } from '../request.ts'
 import { duration, plural, whole } from '../words.ts'
@@ -177,7 +177,7 @@ function Publish({ address: first }: { readonly address: string }) {
 }
 
 function Topics() {
-  const list = usePaged<TopicSummary>('topics', { ...ON_CHANGE, everyMs: 5_000 })
+  const list = usePaged<TopicSummary>('topics', { everyMs: 5_000, holdsMs: whileCounted })
   return (
     <List
       label="Topics"
@@ -290,4 +290,9 @@ function Partitions({ count, chosen, choose }: PartitionsProps) {
       ))}
     </select>
   )
+}
+
+/** Storage may not have told all numbers in time. */
+function whileCounted({ items }: Page<TopicSummary>): number {
+  return items.some(({ records }) => records === null) ? 30_000 : FOR_EVER
 }

@@ -1,5 +1,5 @@
 /** Queues: what waits, for how long, and dead letters with the way back. */
-import { useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import { useRoute } from 'preact-iso'
 import type { Page, QueueState, RedriveState, ShownMessage } from '../../src/answers.ts'
 import { queueCommands } from '../commands.ts'
@@ -7,7 +7,7 @@ import { endpointsHere } from '../live.ts'
 import { Messages } from '../parts/messages.tsx'
 import { act, confirmed } from '../parts/notice.tsx'
 import { Badge, BrokerName, Card, Commands, Fact, Facts, Head, TryIt } from '../parts/pieces.tsx'
-import { usePaged, usePolled } from '../parts/polled.ts'
+import { FOR_EVER, usePaged, usePolled } from '../parts/polled.ts'
 import { List } from '../parts/table.tsx'
 import { ask, named, query, visitor } from '../request.ts'
 import { duration, plural, whole } from '../words.ts'
@@ -17,9 +17,12 @@ type Counts = NonNullable<QueueState['counts']>
 const counted = (show: (counts: Counts) => string) => (queue: QueueState) =>
   queue.counts === null ? '–' : show(queue.counts)
 
+/** An owner that has not answered in time is asked again. */
+const whileCounted = ({ counts }: QueueState) => (counts === null ? 0 : FOR_EVER)
+const whileAllCounted = ({ items }: Page<QueueState>) => Math.min(...items.map(whileCounted))
+
 export function QueuesPage() {
-  // Delays and leases end without a commit.
-  const list = usePaged<QueueState>('queues', { everyMs: 3_000 })
+  const list = usePaged<QueueState>('queues', { holdsMs: whileAllCounted })
   const [isNew, setNew] = useState(false)
   return (
     <>
@@ -54,7 +57,7 @@ export function QueuesPage() {
           },
           {
             title: 'Oldest',
-            cell: counted(({ ready, oldestAgeMs }) => (ready === 0 ? '–' : duration(oldestAgeMs))),
+            cell: ({ counts }) => (counts?.ready ? <Age counts={counts} /> : '–'),
             isNumber: true,
             isExtra: true,
           },
@@ -69,6 +72,17 @@ export function QueuesPage() {
       />
     </>
   )
+}
+
+/** The oldest message grows older without a new answer. */
+function Age({ counts }: { readonly counts: Counts }) {
+  const sinceMs = useMemo(() => Date.now() - counts.oldestAgeMs, [counts])
+  const [, setTurn] = useState(0)
+  useEffect(() => {
+    const timer = setInterval(() => setTurn((turn) => turn + 1), 1_000)
+    return () => clearInterval(timer)
+  }, [])
+  return <>{duration(Date.now() - sinceMs)}</>
 }
 
 function deadLetters({ config }: QueueState) {
@@ -111,7 +125,10 @@ function NewQueue({ made, close }: { readonly made: () => void; readonly close: 
 
 export function QueuePage() {
   const name = useRoute().params['name'] ?? ''
-  const { data, error, again } = usePolled<QueueState>(`queues/${named(name)}`, { everyMs: 2_000 })
+  const { data, error, again } = usePolled<QueueState>(`queues/${named(name)}`, {
+    everyMs: 2_000,
+    holdsMs: whileCounted,
+  })
   const messages = usePolled<Page<ShownMessage>>(
     `queues/${named(name)}/messages${query({ limit: 50 })}`,
   )

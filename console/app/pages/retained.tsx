@@ -1,8 +1,9 @@
 /** Messages that are kept for later subscribers, one for each address. */
 import { useState } from 'preact/hooks'
+import type { Page } from '../../src/answers.ts'
 import { act, confirmed } from '../parts/notice.tsx'
 import { Card, Time, TryIt } from '../parts/pieces.tsx'
-import { usePaged, usePolled } from '../parts/polled.ts'
+import { FOR_EVER, usePaged, usePolled } from '../parts/polled.ts'
 import { List } from '../parts/table.tsx'
 import { payloadOf } from '../payload.ts'
 import { ask, named, visitor } from '../request.ts'
@@ -12,15 +13,20 @@ interface RetainedSummary {
   readonly address: string
   readonly bytes: number
   readonly publishedAtMs: number
+  /** 0: never. */
+  readonly expiresAtMs: number
 }
 
 interface RetainedMessage extends RetainedSummary {
   readonly payload: string
 }
 
+/** Messages expire without a commit. */
+const untilExpiry = ({ expiresAtMs }: RetainedSummary) => (expiresAtMs || FOR_EVER) - Date.now()
+const untilFirstExpiry = ({ items }: Page<RetainedSummary>) => Math.min(...items.map(untilExpiry))
+
 export function Retained() {
-  // Messages expire without a commit.
-  const list = usePaged<RetainedSummary>('retained', { everyMs: 3_000 })
+  const list = usePaged<RetainedSummary>('retained', { holdsMs: untilFirstExpiry })
   const [open, setOpen] = useState<string>()
   return (
     <>
@@ -63,7 +69,7 @@ interface OpenedProps {
 
 function Opened({ address, close, changed }: OpenedProps) {
   const path = `retained/${named(address)}`
-  const { data, error } = usePolled<RetainedMessage>(path)
+  const { data, error } = usePolled<RetainedMessage>(path, { holdsMs: untilExpiry })
   const forget = async (): Promise<void> => {
     if (await act(ask(path, { method: 'DELETE' }), `Deleted the retained message of ${address}`)) {
       close()

@@ -3,14 +3,14 @@ import { useState } from 'preact/hooks'
 import type { Page, SettingState, SettingVersion } from '../../src/answers.ts'
 import { act } from '../parts/notice.tsx'
 import { Badge, Head, Time } from '../parts/pieces.tsx'
-import { ON_CHANGE, usePolled } from '../parts/polled.ts'
+import { usePolled } from '../parts/polled.ts'
 import { ask, named, visitor } from '../request.ts'
 import { whole } from '../words.ts'
 
 const ORIGINS = { cluster: 'set', flag: 'by flag', default: 'default' } as const
 
 export function SettingsPage() {
-  const { data, error, again } = usePolled<Page<SettingState>>('settings', ON_CHANGE)
+  const { data, error, again } = usePolled<Page<SettingState>>('settings')
   const [filter, setFilter] = useState('')
   const [isSetOnly, setSetOnly] = useState(false)
   const meant = data?.items.filter(({ name, description, origin }) => {

@@ -1,4 +1,4 @@
-/** Answers that are asked for again while they are looked at. */
+/** Answers that are asked for again, while they are looked at, when the stream has told of a change. */
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Page } from '../../src/answers.ts'
 import { clusterVersion } from '../live.ts'
@@ -12,21 +12,22 @@ export interface Polled<T> {
   readonly again: () => void
 }
 
-export interface Pace {
+export interface Pace<T> {
   /** The least time from an answer to the next question. */
   readonly everyMs?: number
-  /** The most, while nothing changes in the cluster. Absent: the same, for answers that time alone changes. */
-  readonly atRestMs?: number
+  /** How long an answer holds while the stream tells of no change; absent: for ever. It must be the same function each time. */
+  readonly holdsMs?: (data: T) => number
 }
 
-/** Lists cost every broker something. The stream tells of nearly all that changes them. */
-export const ON_CHANGE: Pace = { atRestMs: 30_000 }
+/** Members of groups and subscriptions of clean sessions come and go without a word of the stream. */
+export const SELDOM = { holdsMs: () => 30_000 }
+export const FOR_EVER = Number.POSITIVE_INFINITY
 const LOOK_MS = 250
 
 /** The answer of another path is never shown. Hidden pages ask nothing. */
 export function usePolled<T>(
   path: string | undefined,
-  { everyMs = 3_000, atRestMs = 0 }: Pace = {},
+  { everyMs = 3_000, holdsMs }: Pace<T> = {},
 ): Polled<T> {
   const [found, setFound] = useState<{ path: string; data?: T; error?: string }>()
   const [turn, setTurn] = useState(0)
@@ -36,15 +37,17 @@ export function usePolled<T>(
     const end = new AbortController()
     let timer = 0
     let version: number | undefined
-    let askedAtMs = 0
+    let holdsUntilMs = 0
     const look = async (): Promise<void> => {
-      const isKnown = version === clusterVersion() && performance.now() - askedAtMs < atRestMs
+      const isKnown = version === clusterVersion() && performance.now() < holdsUntilMs
       const isDue = !document.hidden && !isKnown
       if (isDue) {
         version = clusterVersion()
-        askedAtMs = performance.now()
         await ask<T>(path, { signal: end.signal }).then(
-          (data) => setFound({ path, data }),
+          (data) => {
+            holdsUntilMs = performance.now() + (holdsMs?.(data) ?? FOR_EVER)
+            setFound({ path, data })
+          },
           ({ message: error, status }: RequestError) => {
             version = undefined
             // The last answer stays, with the reason why it is not newer, unless the thing is gone.
@@ -61,7 +64,7 @@ export function usePolled<T>(
       end.abort()
       clearTimeout(timer)
     }
-  }, [path, everyMs, atRestMs, turn])
+  }, [path, everyMs, holdsMs, turn])
   const again = useCallback(() => setTurn((known) => known + 1), [])
   const now = found?.path === path ? found : undefined
   return { data: now?.data, error: now?.error, again }
@@ -78,7 +81,7 @@ const ROWS = 50
 const TYPING_MS = 200
 
 /** A list that the broker filters and cuts into pages. */
-export function usePaged<T>(path: string, pace = ON_CHANGE): Paged<T> {
+export function usePaged<T>(path: string, pace: Pace<Page<T>> = {}): Paged<T> {
   const [filter, setFilter] = useState(
     () => new URLSearchParams(location.search).get('filter') ?? '',
   )

@@ -39,6 +39,8 @@ export interface QueuePlace extends Pick<BoundQueue, 'queue' | 'knownAt' | 'dela
 
 /** Queues are named by their keys, see queue-key.ts. */
 export interface HostedQueues {
+  /** Grows within a second when the figures of a queue change, with or without a commit. */
+  readonly changes: { readonly total: number }
   /** Reads the definitions of queues with a lifetime. Rejects with a StorageError. */
   load(): Promise<void>
   start(): void
