@@ -10,7 +10,7 @@ import type { BrokerSettings } from './cluster/settings.ts'
 import type { ShardHost } from './cluster/shard-host.ts'
 import type { MessageMappings } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
-import type { NamedLatencies } from './core/ports/telemetry.ts'
+import type { NamedLatencies, Tracing } from './core/ports/telemetry.ts'
 import type { StoragePressure } from './core/storage-pressure.ts'
 import type { HttpLog } from './http/server.ts'
 import type { MetricsSnapshot } from './observability/metrics.ts'
@@ -36,5 +36,6 @@ export interface AdminHttpOptions {
   readonly mesh: Pick<PeerMesh, 'allKnow' | 'unlinked'>
   readonly messaging: Messaging
   readonly mappings: MessageMappings
+  readonly tracer: { of(protocol: string): Tracing }
   readonly operators: admin.BrokerAdminServer
 }

@@ -246,6 +246,7 @@ function operatorsOf(
     self: nodeId,
     bridges: () => bridges.statuses(),
     findSpans: (id) => cluster.tracer.find(id),
+    tracing: cluster.tracer.of('admin'),
     administration,
     topics: new TopicReader({ ...cluster, directory: metadata, storage }),
     queues: queues.client,

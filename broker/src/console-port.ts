@@ -32,6 +32,7 @@ const PUBLISH_MS = 5_000
 export function consolePortOf(parts: Parts): ConsolePort {
   const { config, nodeId, metadata, placement, messaging, mappings, log } = parts
   const changes = { ...parts, clock: systemClock }
+  const tracing = parts.tracer.of('admin')
   return {
     node: nodeId,
     calls: operatorCalls(parts.operators),
@@ -58,8 +59,11 @@ export function consolePortOf(parts: Parts): ConsolePort {
       return versions
     },
     packetBytesMax: () => parts.settings.get('limits.packet-bytes') ?? config.packetBytesMax,
-    publish: (message) =>
-      inTime(messaging.publishAndWait(publishedOf(message, mappings), { refusable: true })),
+    publish: (given) => {
+      const message = publishedOf(given, mappings)
+      tracing.active?.received(message, message.address)
+      return inTime(messaging.publishAndWait(message, { refusable: true }))
+    },
     listen: (filter, take) => listenTo(messaging, filter, take),
     headersOf: (message) => mappings.headersOf(message),
     record: (subject, reason) => {

@@ -6,6 +6,7 @@ import { type AddressInfo, connect } from 'node:net'
 import { resolve } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { admin } from '@robust/proto'
+import { Connection } from 'rabbitmq-client'
 import rhea from 'rhea'
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
 import { askRobust, startCluster, type TestCluster } from '../support/cluster.ts'
@@ -185,6 +186,32 @@ test('a traceparent goes from every protocol to every other, and robust trace sh
   const unsampled = `00-${'f'.repeat(32)}-00f067aa0ba902b7-00`
   await robust('pub', 'traced', 'hi', '-H', `traceparent=${unsampled}`)
   expect((await robust('trace', unsampled)).stderr).toContain('error[NO_SUCH_TRACE]')
+})
+
+// It goes on with the tracing of the test before.
+test('operators and direct replies make their steps too', async () => {
+  const parentOf = (sign: string) => `00-${sign.repeat(32)}-00f067aa0ba902b7-01`
+  await robust('queue', 'create', 'operated')
+  await robust('queue', 'send', 'operated', 'hi', '--header', `traceparent=${parentOf('a')}`)
+  await robust('queue', 'receive', 'operated')
+  expect(await stepsOf(parentOf('a'))).toEqual([
+    'received admin',
+    'stored queue operated',
+    'delivered admin',
+  ])
+  await fetch(`http://127.0.0.1:${8080 + cluster.offset}/api/v1/messages`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ address: 'a', payload: 'hi', headers: { traceparent: parentOf('b') } }),
+  })
+  expect(await stepsOf(parentOf('b'))).toContain('received admin')
+  const amqp = new Connection(`amqp://guest:guest@127.0.0.1:${cluster.amqpPort(1)}`)
+  onTestFinished(() => amqp.unsafeDestroy())
+  const headers = { traceparent: parentOf('c') }
+  const answering = amqp.createConsumer({ queue: 'asked' }, (_, reply) => reply('', { headers }))
+  await once(answering, 'ready')
+  await amqp.createRPCClient().send('asked', 'hi')
+  expect(await stepsOf(parentOf('c'))).toEqual(['received amqp', 'delivered amqp'])
 })
 
 test('a send that is repeated with its token, as robust queue send does, is stored once', async () => {

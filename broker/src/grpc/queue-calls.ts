@@ -6,6 +6,7 @@ import { BrokerError } from '../core/errors.ts'
 import { type Actor, actingAs } from '../core/ports/audit.ts'
 import type { Clock } from '../core/ports/clock.ts'
 import type { Directory } from '../core/ports/directory.ts'
+import type { Tracing } from '../core/ports/telemetry.ts'
 import { HEADER, textHeader, withHeaders } from '../core/queues/headers.ts'
 import { queueKey } from '../core/queues/queue-key.ts'
 import { DEFAULT_QUEUE_POLICY, type QueuePolicy } from '../core/queues/queue-policy.ts'
@@ -26,6 +27,7 @@ export interface QueueCallsOptions {
   readonly queues: Queues
   readonly directory: Directory
   readonly clock: Clock
+  readonly tracing?: Tracing
 }
 
 type QueueCallName =
@@ -104,7 +106,7 @@ function definitionCalls(options: QueueCallsOptions) {
   }
 }
 
-function messageCalls({ queues, clock }: QueueCallsOptions) {
+function messageCalls({ queues, clock, tracing }: QueueCallsOptions) {
   return {
     sendToQueue: answering(async (request: admin.SendToQueueRequest) => {
       const headers = request.headers.map(({ name, value }) => {
@@ -119,6 +121,7 @@ function messageCalls({ queues, clock }: QueueCallsOptions) {
         if (!request.token || (policy && isDeduplicated(policy, record))) return record
         return withHeaders(record, { [HEADER.movedFrom]: `send/${request.token}/${at}` })
       })
+      for (const record of records) tracing?.active?.received(record, request.name)
       const { outcomes } = await ask(queues, request, { kind: 'send', records }, 'sent')
       return { sent: outcomes.map((outcome) => ({ messageId: '', sequence: 0, ...outcome })) }
     }),
@@ -142,6 +145,7 @@ function messageCalls({ queues, clock }: QueueCallsOptions) {
       } as const
       const reply = await queues.ask(name, asked, { tenant: tenantOf(tenant), signal })
       const messages = reply.kind === 'received' ? reply.messages : []
+      for (const { record } of messages) tracing?.active?.delivered(record, name)
       return {
         messages: messages.map(({ record, deliveries, receipt }) =>
           toMessage(record, deliveries, encodeReceipt(receipt)),

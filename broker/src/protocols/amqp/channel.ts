@@ -18,7 +18,7 @@ import { asAmqpError, preconditionFailed } from './errors.ts'
 import { Fetcher } from './fetcher.ts'
 import { type Asked, handle, isAsked } from './handlers/index.ts'
 import { BEGUN_BYTES_MAX, FETCHERS_MAX, MESSAGE_BYTES_MAX } from './limits.ts'
-import { type Delivery, deliveryOf, shortOf } from './mapping.ts'
+import { type Delivery, deliveryOf, nativeOf, PROTOCOL, shortOf } from './mapping.ts'
 import { BASIC_CLASS, FrameType, METHODS, type MethodName, type MethodOf } from './packets.ts'
 import { Published, PublishReader } from './published.ts'
 import { Publisher } from './publisher.ts'
@@ -321,6 +321,11 @@ export class Channel {
     writeDelivery(transport.outbox, deliver, { channel: id, frameBytesMax })
     session.messagesOut++
     services.counts.messagesOut++
+    services.tracing?.active?.delivered(
+      { protocol: PROTOCOL, properties: nativeOf(from, properties) },
+      'amq.rabbitmq.reply-to',
+      session.id,
+    )
   }
 
   deliver(consumer: Consumer, message: Received): void {

@@ -24,6 +24,7 @@ import { COMMAND_BYTES_MAX, REQUEST_BYTES_AT_ONCE } from './limits.ts'
 import { encodePosition, hostBytes, messageIdOf } from './names.ts'
 import { REQUEST, RESPONSE } from './packets.ts'
 import { errorAnswer, handle } from './session.ts'
+import { traceReply } from './tracing.ts'
 
 export interface RocketMqConnectionOptions {
   readonly peer: Peer
@@ -219,6 +220,8 @@ export class RocketMqConnection implements Channel {
 
   push({ code, fields, body }: Push): void {
     this.#tell(code, fields, body)
+    if (code !== REQUEST.pushReply) return
+    traceReply(this.#options.servicesOf(DEFAULT_TENANT).tracing, 'delivered', fields)
   }
 
   ask({ code, fields, body }: Push): Promise<Answer> {

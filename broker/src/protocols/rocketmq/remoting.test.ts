@@ -396,6 +396,17 @@ test('a reply finds a client that has not told of itself yet', async () => {
   expect(String(pushed?.body)).toBe('answer')
 })
 
+test('a reply is traced where it comes and where it goes', async () => {
+  const active = { received: vi.fn(), delivered: vi.fn() }
+  Object.assign(bench.services, { tracing: { active } })
+  await send('question', { properties: { REPLY_TO_CLIENT: 'asker' } })
+  const properties = joinProperties(Object.entries({ traceparent: 't', REPLY_TO_CLIENT: 'asker' }))
+  await bench.ask(await bench.connect(), REQUEST.sendReply, { topic: 'replies', properties })
+  const headers = expect.arrayContaining([['traceparent', Buffer.from('t')]])
+  expect(active.received).toHaveBeenCalledWith({ headers }, 'replies')
+  expect(active.delivered).toHaveBeenCalledWith({ headers }, 'replies')
+})
+
 test('messages of one lease are acknowledged at once', async () => {
   for (const body of ['a', 'b', 'c']) await send(body)
   const lease = { consumerGroup: 'g', topic: 'orders', invisibleTime: '10000', maxMsgNums: '8' }

@@ -4,6 +4,7 @@ import { parseProperties } from '../codec/stored-message.ts'
 import { RocketMqError } from '../errors.ts'
 import { propertyIn } from '../mapping.ts'
 import { PROPERTY, REQUEST } from '../packets.ts'
+import { traceReply } from '../tracing.ts'
 import { longFields } from './send.ts'
 
 export function sendReply(call: Call): Answer {
@@ -20,6 +21,7 @@ export function sendReply(call: Call): Answer {
     storeHost: '/127.0.0.1:0',
     storeTimestamp: String(services.clock.wallMs()),
   }
+  traceReply(services.tracing, 'received', fields)
   const push = { clientId: asker, code: REQUEST.pushReply, fields: told, body: command.body }
   if (!services.clients.tell(push)) {
     throw new RocketMqError('systemError', `the client ${asker} is not connected`)
