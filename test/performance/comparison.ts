@@ -8,7 +8,8 @@ import { loadavg, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
-import { freePort, pinTo } from './brokers.ts'
+import { randomOffset } from '../support/cluster.ts'
+import { pinTo } from './brokers.ts'
 import { LoadError } from './load-program.ts'
 import { UsageError } from './options.ts'
 import { median } from './report.ts'
@@ -167,7 +168,7 @@ async function runTrial(
   settings: Settings & { readonly side: string },
 ): Promise<Figures> {
   const data = mkdtempSync(join(tmpdir(), `robust-bench-${comparison.name}-`))
-  const trial = { ...settings, data, portOffset: (await freePort()) - MQTT_PORT }
+  const trial = { ...settings, data, portOffset: randomOffset() }
   const launch: Launch = {
     commands: (comparison.peers[trial.side] ?? ours)(trial),
     isReady: () => comparison.isReady(trial),

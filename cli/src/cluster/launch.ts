@@ -15,7 +15,7 @@ import { actFor } from '../operator.ts'
 import { prepareCertificates } from './certificates.ts'
 import { lastLines } from './log-files.ts'
 import { type StartedNode, startNode, stopNode } from './nodes.ts'
-import { busyPorts, findPortOwner, isListening, type PortUse } from './ports.ts'
+import { busyPorts, findPortOwner, guessPortOwner, isListening, type PortUse } from './ports.ts'
 import { type Missing, waitUntilReady, waitUntilShardsOpen } from './readiness.ts'
 import { type ClusterState, type NodeRecord, nodesOf, type StateStore, withNode } from './state.ts'
 import { withSupervisor } from './supervisor.ts'
@@ -221,7 +221,7 @@ function isUnowned({ port }: PortUse): boolean {
 
 function describeOwner({ store }: Context, { port }: PortUse): string {
   const owner = findPortOwner(port)
-  if (owner === undefined) return "a process of another user holds it, or the system's own"
+  if (owner === undefined) return guessPortOwner(port)
   const clusters = store.list().map((name) => store.read(name))
   for (const cluster of clusters) {
     const node = cluster?.nodes.find(({ pid }) => pid === owner.pid)

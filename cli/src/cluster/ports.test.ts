@@ -1,7 +1,8 @@
-import { type AddressInfo, createServer, type Server } from 'node:net'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer, type Server } from 'node:net'
 import { afterEach, describe, expect, test } from 'vitest'
 import { freeSlot } from '../commands/roles.ts'
-import { busyPorts, findPortOwner, isListening, isPortFree } from './ports.ts'
+import { busyPorts, findPortOwner, guessPortOwner, isListening, isPortFree } from './ports.ts'
 
 let servers: Server[] = []
 
@@ -29,6 +30,15 @@ describe('ports', () => {
       expect(findPortOwner(port)?.pid).toBe(process.pid)
     },
   )
+
+  test('a port that an outgoing connection has is not blamed on another user', async () => {
+    const port = await listen('127.0.0.1')
+    const client = connect(port, '127.0.0.1').on('error', () => undefined)
+    await once(client, 'connect')
+    expect(guessPortOwner(client.localPort ?? 0)).toContain('outgoing connections')
+    expect(guessPortOwner(port)).toContain('another user')
+    client.destroy()
+  })
 
   test('a port that was closed is free and has no owner', async () => {
     const port = await listen('127.0.0.1')

@@ -54,6 +54,16 @@ export function findPortOwner(port: number): PortOwner | undefined {
   return undefined
 }
 
+/** For a port that is taken, and whose owner `findPortOwner` cannot tell. */
+export function guessPortOwner(port: number): string {
+  const other = 'a process of another user holds it'
+  if (port < OUTGOING_PORT_MIN || listeningSockets(port).length > 0) return other
+  return `nobody listens there, but the system gives ports from ${OUTGOING_PORT_MIN} on to outgoing connections`
+}
+
+/** Linux by default; other systems begin higher. */
+const OUTGOING_PORT_MIN = 32_768
+
 const LISTEN = '0A'
 
 function listeningSockets(port: number): string[] {

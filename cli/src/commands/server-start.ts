@@ -16,7 +16,7 @@ import {
 } from '@robust/storage-adapters'
 import { towards } from '../clients.ts'
 import { makeFolder } from '../cluster/folders.ts'
-import { busyPorts, findPortOwner } from '../cluster/ports.ts'
+import { busyPorts, findPortOwner, guessPortOwner } from '../cluster/ports.ts'
 import { leaderStatus } from '../cluster/readiness.ts'
 import type { StateStore } from '../cluster/state.ts'
 import { withoutPassword } from '../cluster/topology.ts'
@@ -179,11 +179,9 @@ async function refuseBusyPorts(config: ServerConfig): Promise<void> {
   const [first] = await busyPorts(serverPorts(config))
   if (first === undefined) return
   const owner = findPortOwner(first.port)
-  const holder =
-    owner === undefined ? 'a process of another user' : `pid ${owner.pid} (${owner.name})`
   throw new CliError('PORT_IN_USE', {
     message: `${first.node} cannot listen on ${first.host}:${first.port} (${first.protocol})`,
-    cause: `${holder} holds it`,
+    cause: owner ? `pid ${owner.pid} (${owner.name}) holds it` : guessPortOwner(first.port),
     hint: 'robust server start --port-offset 10000',
     exit: exitCodes.cannotCreate,
   })
