@@ -149,21 +149,34 @@ export async function readFrameHead(
   at: number,
   end: number,
 ): Promise<FrameHead | undefined> {
+  if (at + frameHeadBytes > end) return undefined
+  return frameHeadIn(await readExactly(file, at, frameHeadBytes), at, end)
+}
+
+function frameHeadIn(head: Buffer, at: number, end: number): FrameHead | undefined {
   const keyAt = at + frameHeadBytes
-  if (keyAt > end) return undefined
-  const head = await readExactly(file, at, frameHeadBytes)
+  if (head.length < frameHeadBytes || keyAt > end) return undefined
   const [keyBytes, valueBytes] = [readUint32(head, 0), readUint32(head, 4)]
   const valueAt = keyAt + keyBytes
   return valueAt + valueBytes > end ? undefined : { keyAt, keyBytes, valueAt, valueBytes }
 }
+
+/** Small commits take a block each, and a read for each of their heads would keep the journal's threads busy. */
+const headsBytes = 64 * 1024
 
 /** All batches with their places. Throws DATA_LOSS where frames do not go on. */
 export async function* readBatchFrames(
   file: FileHandle,
   { segment, from, to }: { segment: number; from: number; to: number },
 ): AsyncGenerator<Frame & { readonly place: Place }> {
+  const heads = Buffer.allocUnsafeSlow(Math.min(headsBytes, Math.max(0, to - from)))
+  let [headsFrom, headsTo] = [from, from]
   for (let at = from; at < to; ) {
-    const head = await readFrameHead(file, at, to)
+    if (at + frameHeadBytes > headsTo) {
+      headsFrom = at
+      headsTo = at + (await file.read(heads, 0, heads.length, at)).bytesRead
+    }
+    const head = frameHeadIn(heads.subarray(at - headsFrom, headsTo - headsFrom), at, to)
     if (head === undefined) {
       throw new StorageError('DATA_LOSS', `Segment ${segment} is damaged at ${at}`)
     }

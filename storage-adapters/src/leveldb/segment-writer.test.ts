@@ -53,6 +53,20 @@ async function expectHolds(path: string, end: number, frames: readonly Frame[]):
   }
 }
 
+test('frames are found when their heads lie across the ends of what is read at once', async () => {
+  const path = await newPath()
+  // Each is a byte longer than the one before, so that some head meets each place.
+  const frames = Array.from({ length: 24 }, (_, at) => [
+    frameOf(65_500 + at, 1),
+    frameOf(9, 3),
+  ]).flat()
+  const bytes = Buffer.concat(frames.flatMap(framePieces))
+  await writeFile(path, bytes)
+  await expectHolds(path, bytes.length, frames)
+  await writeFile(path, bytes.subarray(0, 65_517))
+  await expect(expectHolds(path, bytes.length, frames)).rejects.toMatchObject({ code: 'DATA_LOSS' })
+})
+
 // Not every file system can be written past its cache: the second one could not for long.
 const parents = [tmpdir(), '/dev/shm'].filter((parent) => existsSync(parent))
 

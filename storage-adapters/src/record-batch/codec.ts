@@ -266,8 +266,7 @@ class RecordReader {
       if (length < 0) throw malformed('A header has no name')
       const nameAt = this.position
       this.#skip(length)
-      const name = this.#bytes.toString('utf8', nameAt, nameAt + length)
-      headers.push([name, this.bytesOrNull() ?? noBytes])
+      headers.push([nameIn(this.#bytes, nameAt, length), this.bytesOrNull() ?? noBytes])
     }
     return headers
   }
@@ -283,6 +282,28 @@ class RecordReader {
     if (end > this.#bytes.length) throw malformed('A field runs past the batch')
     this.position = end
   }
+}
+
+/** Names of headers that were read lately, by a hash of their bytes. Finding one costs a fraction of decoding it. */
+const recentNames = new Array<string>(256).fill('')
+const recentNameBytesMax = 32
+
+function nameIn(bytes: Buffer, at: number, length: number): string {
+  if (length > recentNameBytesMax) return bytes.toString('utf8', at, at + length)
+  let hash = 0
+  for (let next = at; next < at + length; next += 1)
+    hash = (hash * 31 + (bytes[next] as number)) | 0
+  const slot = hash & 0xff
+  const recent = recentNames[slot] as string
+  let isSame = recent.length === length
+  for (let next = 0; isSame && next < length; next += 1) {
+    isSame = recent.charCodeAt(next) === bytes[at + next]
+  }
+  if (isSame) return recent
+  const name = bytes.toString('utf8', at, at + length)
+  // Only in ASCII is each character its byte.
+  if (name.length === length) recentNames[slot] = name
+  return name
 }
 
 const noHeaders: readonly RecordHeader[] = []

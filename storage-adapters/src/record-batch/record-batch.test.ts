@@ -125,6 +125,25 @@ describe('header', () => {
 })
 
 describe('codec', () => {
+  test('names of headers come back as they were, whichever were read before them', () => {
+    const name = fc.string({
+      unit: fc.constantFrom('a', 'B', 'é', 'Ã', '©', '\0'),
+      maxLength: 40,
+      size: 'max',
+    })
+    const short = fc.string({ unit: fc.constantFrom('a', 'B', 'é', 'Ã', '©'), maxLength: 4 })
+    fc.assert(
+      fc.property(fc.array(fc.oneof(name, short), { maxLength: 300, size: 'max' }), (names) => {
+        const headers = names.map((one) => [one, Buffer.alloc(0)] as const)
+        const record = { timestamp: 0, key: null, value: null, headers }
+        const [read] = decodeRecordBatch(
+          encodeRecordBatch([record], { baseOffset: 0, leaderEpoch: 0 }),
+        )
+        expect(read?.headers.map(([one]) => one)).toEqual(names)
+      }),
+    )
+  })
+
   const options = {
     baseOffset: 42,
     leaderEpoch: 7,
