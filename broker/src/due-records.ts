@@ -4,7 +4,7 @@
  */
 import type { NewRecord } from '@robust/storage-adapters'
 import type { Message } from './core/message.ts'
-import { verbatimRecord } from './core/message-mappings.ts'
+import { verbatimAt } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
 import type { Topic } from './core/topics/topic.ts'
 import type { Topics } from './core/topics/topics.ts'
@@ -39,10 +39,9 @@ export async function publishDue(
   }
   const [id = '', partition = '0'] = message.address.slice(PREFIX.length).split('/')
   const topic = topics.byId(id)
-  const record = verbatimRecord(message)
+  const content = verbatimAt(message, message.timestampMs)
   // The topic was deleted.
-  if (topic === undefined || record === undefined) return
-  const { timestampMs: timestamp } = message
-  const due = messageWith(topic, { ...record, timestamp })
+  if (topic === undefined || content === undefined) return
+  const due = { ...message, ...content, address: topic.address }
   await messaging.keep(topic, Number(partition), due)
 }

@@ -7,6 +7,7 @@ import {
   encodeRecordBatch,
   type NewRecord,
   type RecordHeader,
+  setAppendTime,
 } from '@robust/storage-adapters'
 import type { RoutingRequest } from './exchanges/exchanges.ts'
 import type { Message } from './message.ts'
@@ -194,6 +195,17 @@ export function verbatim(record: NewRecord): Pick<Message, 'protocol' | 'propert
 /** Undefined: it was not made by `verbatim`. */
 export function verbatimRecord({ protocol, properties }: Message): NewRecord | undefined {
   return protocol === RECORD ? decodeRecord(properties) : undefined
+}
+
+/** The same record with another time, without decoding it. Undefined: it was not made by `verbatim`. */
+export function verbatimAt(
+  { protocol, properties }: Message,
+  timestampMs: number,
+): Pick<Message, 'properties'> | undefined {
+  if (protocol !== RECORD) return undefined
+  const batch = Buffer.from(properties)
+  setAppendTime(batch, timestampMs)
+  return { properties: batch }
 }
 
 function encodeRecord(record: NewRecord): Uint8Array {

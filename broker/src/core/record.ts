@@ -120,8 +120,8 @@ export interface InboxEntry {
   readonly identifiers: readonly number[]
 }
 
-/** Copies what it keeps: a record is a view into a whole batch. */
-export function fromRecord(record: StoredRecord): InboxEntry {
+/** Copies what it keeps, since a record is a view into a whole batch, unless `copy` is another function. */
+export function fromRecord(record: StoredRecord, copy = copyOf): InboxEntry {
   const message = {
     address: '',
     qos: 0 as QoS,
@@ -203,6 +203,6 @@ function text(value: Uint8Array): string {
   return decoder.decode(value)
 }
 
-function copy(value: Uint8Array): Uint8Array {
+function copyOf(value: Uint8Array): Uint8Array {
   return Uint8Array.prototype.slice.call(value)
 }

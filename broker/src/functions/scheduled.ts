@@ -156,7 +156,8 @@ function recordOf(message: Message): NewRecord {
 }
 
 function messageOf(record: NewRecord, nowMs: number): Message {
-  const { message } = fromRecord({ ...record, offset: 0 })
+  // Its batch has nothing else in it.
+  const { message } = fromRecord({ ...record, offset: 0 }, (view) => view)
   const expiresAtMs = message.expiresAtMs === 0 ? 0 : nowMs + message.expiresAtMs
   return { ...message, timestampMs: nowMs, expiresAtMs }
 }
