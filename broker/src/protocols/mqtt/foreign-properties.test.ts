@@ -12,6 +12,16 @@ function told(...headers: Headers) {
 }
 
 describe('propertiesOf', () => {
+  test.each(['\n', '\u0001', '\u007f', '\u009f', '\ufdd0', '\uffff', '\u{1fffe}'])(
+    'tells no %j, for which clients end their connection',
+    (character) => {
+      const bytes = Buffer.from(`a${character}`)
+      expect(told(['trace', bytes], [character, Buffer.from('1')])).toEqual({
+        userProperties: [['trace', bytes.toString('base64')]],
+      })
+    },
+  )
+
   test('uses the words that MQTT has, and user properties for the rest, each of a name', () => {
     const text = (value: string) => Buffer.from(value)
     expect(

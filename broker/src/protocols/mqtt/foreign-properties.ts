@@ -14,6 +14,9 @@ const TEXT_BYTES_MAX = 65_535
 /** Other protocols can name any time as the end of a message. */
 const EXPIRY_SECONDS_MAX = 0xffff_ffff
 
+/** Receivers may take these for a malformed packet, and Mosquitto's clients do. [MQTT 5.0 section 1.5.4] */
+const DISALLOWED = /[\p{Control}\p{Noncharacter_Code_Point}]/u
+
 /** Properties as a client is sent them now. `nowMs`: wall clock. */
 export function foreignProperties(
   message: Message,
@@ -58,10 +61,11 @@ function isTopic(text: string): boolean {
 /** Bytes that are no text are told in base64; undefined: too long. */
 function textOf(bytes: Uint8Array): string | undefined {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  const text = isUtf8(buffer) && !buffer.includes(0) ? buffer.toString() : buffer.toString('base64')
+  const plain = isUtf8(buffer) ? buffer.toString() : undefined
+  const text = plain === undefined || DISALLOWED.test(plain) ? buffer.toString('base64') : plain
   return Buffer.byteLength(text) <= TEXT_BYTES_MAX ? text : undefined
 }
 
 function isText(name: string): boolean {
-  return !name.includes('\0') && Buffer.byteLength(name) <= TEXT_BYTES_MAX
+  return !DISALLOWED.test(name) && Buffer.byteLength(name) <= TEXT_BYTES_MAX
 }
