@@ -56,6 +56,24 @@ describe('other protocols', () => {
     })
   })
 
+  test('lose the headers that do not fit a frame, and no others', async () => {
+    await client.ask(1, 'queue.declare', { queue: 'q' })
+    const large = Buffer.alloc(100_000, 'x')
+    const record = toSharedRecord(published, [
+      ['first', large],
+      ['second', large],
+      ['unit', Buffer.from('°C')],
+    ])
+    bench.broker.queue('q')?.add({ record, place: 1, deliveries: 0 })
+    const headers = new Map([
+      ['first', text(large.toString())],
+      ['unit', text('°C')],
+    ])
+    expect(await client.ask(1, 'basic.get', { queue: 'q' })).toMatchObject({
+      properties: { headers },
+    })
+  })
+
   test('hear what AMQP says', async () => {
     await client.ask(1, 'queue.declare', { queue: 'q' })
     const headers = new Map<string, Field>([

@@ -30,6 +30,7 @@ import {
   FLAG,
 } from './codec/properties.ts'
 import { arrivalOf, type Deaths, deathHeaders, deathsOf, lifetimeOf, originOf } from './deaths.ts'
+import { FRAME_BYTES_MAX } from './limits.ts'
 import type { Field, Properties, Table } from './packets.ts'
 
 /** The protocol's name in messages that carry its properties verbatim. */
@@ -285,6 +286,14 @@ const SHARED: ReadonlySet<string> = new Set([
   ...['content-type', 'content-encoding', 'correlation-id', 'reply-to'],
 ])
 
+/**
+ * Headers cannot be spread over frames, and a client that meets too large a frame ends its connection each time. The rest of
+ * the frame is for properties and the story of a dead letter.
+ */
+const HEADERS_BYTES_MAX = FRAME_BYTES_MAX - 8 * 1024
+/** Lengths and the type of a header, or a number that is longer than its text. */
+const FIELD_BYTES = 10
+
 /** A message that came by another protocol: what it says that AMQP has a property for, and headers for the rest. */
 function foreign(record: QueueRecord, by: DeliveredFrom): Omit<Delivery, 'body'> {
   const address = textHeader(record, HEADER.address)
@@ -297,10 +306,14 @@ function foreign(record: QueueRecord, by: DeliveredFrom): Omit<Delivery, 'body'>
   const priority = numberHeader(record, HEADER.priority)
   const headers = new Map<string, Field>()
   const typedOf = typedReader(record)
+  let bytesLeft = HEADERS_BYTES_MAX
   for (const header of record.headers) {
     const [name, value] = header
     if (SHARED.has(name) || name.endsWith('-properties')) continue
-    if (Buffer.byteLength(name) > SHORT_BYTES_MAX || headers.has(name)) continue
+    const nameBytes = Buffer.byteLength(name)
+    const bytes = nameBytes + value.length + FIELD_BYTES
+    if (nameBytes > SHORT_BYTES_MAX || bytes > bytesLeft || headers.has(name)) continue
+    bytesLeft -= bytes
     const typed = typedOf(header)
     headers.set(
       name,

@@ -64,6 +64,16 @@ describe('a dead letter', () => {
   })
 })
 
+test("another protocol's message has no symbol that is not ASCII, and no time where it had none", () => {
+  const headers = [
+    ['content-type', Buffer.from('tëxt')],
+    ['content-encoding', Buffer.from('gzip')],
+  ] as const
+  const { properties } = delivered({ timestamp: -1, key: null, value: null, headers })
+  const { contentType, contentEncoding, creationTime } = properties
+  expect([contentType, contentEncoding, creationTime]).toEqual([undefined, 'gzip', undefined])
+})
+
 test('deliveryOf gives a message that lives longer than a header can say the longest ttl', () => {
   const headers = [['expires-at', Buffer.from(String(100 * 86_400_000))]] as const
   const record = { timestamp: 0, key: null, value: null, headers }

@@ -695,9 +695,10 @@ function foreign(message: Received, payload: Buffer, by: DeliveredFrom): Pieces 
     subject: text(SUBJECT) ?? (address ? swapped(address) : undefined),
     replyTo: asValue('reply-to'),
     correlationId: asValue('correlation-id'),
-    contentType: text('content-type'),
-    contentEncoding: text('content-encoding'),
-    creationTime: record.timestamp,
+    contentType: asSymbol(text('content-type')),
+    contentEncoding: asSymbol(text('content-encoding')),
+    // A record of Kafka's, in a stream, may have none: -1.
+    creationTime: record.timestamp < 0 ? undefined : record.timestamp,
     groupId: text(HEADER.group),
   })
   const section = { code: Section.applicationProperties, keys: 'string' } as const
@@ -708,6 +709,11 @@ function foreign(message: Received, payload: Buffer, by: DeliveredFrom): Pieces 
   writer.uint8(0xb0)
   writer.uint32(payload.length)
   return [writer.finish(0), payload]
+}
+
+/** A symbol is ASCII, and clients fail at other bytes. [AMQP 1.0 section 1.6.21] */
+function asSymbol(text: string | undefined): string | undefined {
+  return text !== undefined && /^\p{ASCII}*$/u.test(text) ? text : undefined
 }
 
 function textOrBytes(bytes: Uint8Array): Value {
