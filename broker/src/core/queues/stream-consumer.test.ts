@@ -1,12 +1,15 @@
-import { createMemoryStorage, type NewRecord } from '@robust/storage-adapters'
-import { beforeEach, describe, expect, test } from 'vitest'
+import { createMemoryStorage, encodeRecordBatch, type NewRecord } from '@robust/storage-adapters'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { ConsumerProbe } from '../../testing/consumer-probe.ts'
 import { CoreCluster, type CoreNode, messageTo } from '../../testing/core-cluster.ts'
 import { settle } from '../../testing/virtual-clock.ts'
+import { toKeyedRecord } from '../record.ts'
 import { shardOf } from '../shard-hash.ts'
 import { qualified } from '../tenants.ts'
+import { StreamReader } from '../topics/stream-reader.ts'
 import { partitionOf } from '../topics/topic.ts'
 import type { ConsumeOptions } from './consuming.ts'
+import { textHeader } from './headers.ts'
 import { DEFAULT_TENANT } from './queue-key.ts'
 
 const SHARDS = 8
@@ -73,6 +76,18 @@ test.each([0, 1])(
     expect((await read(a, { queue: 'q' })).values).toHaveLength(count)
   },
 )
+
+test('the key of a record is a header, unless it only stands for the address', async () => {
+  const message = messageTo('a/b', 'x')
+  const records = [toKeyedRecord(message, [['key', Buffer.from('k')]]), toKeyedRecord(message)]
+  const batches = [encodeRecordBatch(records, { baseOffset: 0, leaderEpoch: 0 })]
+  const opened = { batches: [], startOffset: 0, endOffset: 2, firstOffset: 0, nextOffset: 0 }
+  const reads = vi.spyOn(StreamReader.prototype, 'read')
+  reads.mockResolvedValueOnce(opened).mockResolvedValueOnce({ ...opened, batches, nextOffset: 2 })
+  const { messages } = await read(a, { from: { kind: 'first' }, credit: 2 })
+  reads.mockRestore()
+  expect(messages.map(({ record }) => textHeader(record, 'key'))).toEqual(['k', undefined])
+})
 
 describe.each(['a', 'b'])('consume from a stream at broker %s', (name) => {
   const node = (): CoreNode => (name === 'a' ? a : b)

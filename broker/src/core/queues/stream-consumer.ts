@@ -9,7 +9,7 @@ import type { Clock, Timer } from '../ports/clock.ts'
 import type { LogPosition } from '../topics/log-reading.ts'
 import type { StreamReader } from '../topics/stream-reader.ts'
 import type { ConsumeOptions, Drained, QueueConsumer } from './consuming.ts'
-import { readUntrusted } from './headers.ts'
+import { HEADER, headerOf, readUntrusted } from './headers.ts'
 import { queueKey } from './queue-key.ts'
 import type { Received } from './queue-requests.ts'
 import type { KnownQueue } from './queues.ts'
@@ -171,8 +171,9 @@ export class StreamConsumer implements QueueConsumer {
   #deliver(): void {
     const { matches, onMessage } = this.#options.wanted
     while (this.#credit > 0 && !this.#isPaused && !this.#isClosed) {
-      const record = this.#records[this.#at]
-      if (record === undefined) return
+      const stored = this.#records[this.#at]
+      if (stored === undefined) return
+      const record = withKeyHeader(stored)
       this.#at++
       if (matches !== undefined && !readUntrusted(record, matches)) continue
       this.#credit--
@@ -186,6 +187,15 @@ export class StreamConsumer implements QueueConsumer {
     const receipt = { queueId: id, queue: name, offset, ...NO_RECEIPT }
     return { receipt, record, sequence: offset, deliveries: 1, firstDeliveredAtMs: 0 }
   }
+}
+
+/** Consumers of queues know a key as a header. A message that had none was given its address as key. */
+function withKeyHeader(record: StoredRecord): StoredRecord {
+  const { key, headers } = record
+  if (key === null) return record
+  const address = headerOf(record, HEADER.address)
+  if (address !== undefined && Buffer.compare(address, key) === 0) return record
+  return { ...record, headers: [...headers, ['key', key]] }
 }
 
 /** A batch that cannot be looked into is passed over. */
