@@ -12,6 +12,8 @@ export type Verdict =
   | 'reject'
   /** The lock lasts anew. */
   | 'renew'
+  /** It never reached the member, so that time is not counted. */
+  | 'withdraw'
 
 /**
  * Records next to each other that are alike. `done`: accepted, rejected, or given too often; `leaving`: one of the last
@@ -358,6 +360,8 @@ export class Deliveries {
 
   #apply(run: Run, verdict: Verdict, untilMs: number): void {
     if (verdict === 'renew') Object.assign(run, { untilMs, keeper: '' })
+    else if (verdict === 'withdraw')
+      Object.assign(run, { state: 'available', member: '', count: run.count - 1 })
     else if (verdict === 'release') this.#free(run)
     else if (verdict === 'reject') this.#giveUp(run, 'rejected')
     else Object.assign(run, { state: 'done', member: '' })

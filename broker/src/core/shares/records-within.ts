@@ -18,11 +18,14 @@ const READ_BYTES = 1024 * 1024
 /** Batches that were read in part: the next span usually goes on in them. */
 const OPENED = new WeakMap<Uint8Array, ReturnType<typeof opened>>()
 
-/** Batch by batch, without markers and what was compacted away. */
+/**
+ * Batch by batch, without markers and what was compacted away. `withBlanks`: a batch that cannot be opened gives records that
+ * have only their offsets, instead of none.
+ */
 export async function* recordsWithin(
   served: Pick<PartitionLog, 'read' | 'stableOffset'>,
   { first, last }: Span,
-  ahead?: ReadAhead,
+  { ahead, withBlanks = false }: { readonly ahead?: ReadAhead; readonly withBlanks?: boolean } = {},
 ): AsyncGenerator<readonly StoredRecord[]> {
   for (let next = first; next <= last; ) {
     const batches =
@@ -36,9 +39,9 @@ export async function* recordsWithin(
       next = nextOffset(batch)
       if (next > last + 1) OPENED.set(batch, records)
       else OPENED.delete(batch)
-      yield records === 'unreadable'
-        ? blanks(Math.max(from, baseOffset(batch)), Math.min(next, last + 1))
-        : records.filter(({ offset }) => offset >= from && offset <= last)
+      if (records !== 'unreadable')
+        yield records.filter(({ offset }) => offset >= from && offset <= last)
+      else if (withBlanks) yield blanks(Math.max(from, baseOffset(batch)), Math.min(next, last + 1))
       if (next > last) return
     }
     if (batches.length === 0) return
@@ -54,7 +57,7 @@ function opened(batch: Uint8Array): readonly StoredRecord[] | 'unreadable' {
   }
 }
 
-/** Records that have only their offsets. They are made for the span only: the batch may claim billions. */
+/** They are made for the span only: the batch may claim billions. */
 function blanks(from: number, end: number): readonly StoredRecord[] {
   return Array.from({ length: end - from }, (_, at) => ({
     offset: from + at,

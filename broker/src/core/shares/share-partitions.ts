@@ -350,7 +350,9 @@ export class SharePartition {
     if (this.isLost) return 'lost'
     if (!this.deliveries.settle(member, verdicts, this.#clock.nowMs())) return 'refused'
     const saved = this.save()
-    const isFreed = verdicts.some(({ verdicts: each }) => each.includes('release'))
+    const isFreed = verdicts.some(
+      ({ verdicts: each }) => each.includes('release') || each.includes('withdraw'),
+    )
     if (isFreed || this.#isOrdered) this.#tell()
     this.#letGo()
     return (await saved) ? 'done' : 'lost'

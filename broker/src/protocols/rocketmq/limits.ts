@@ -2,6 +2,10 @@
 
 /** One command; clients have the same limit. */
 export const COMMAND_BYTES_MAX = 16 * 1024 * 1024
+/** The messages of one answer: a client ends its connection at a larger command, and asks for the same again. */
+export const ANSWER_BYTES_MAX = COMMAND_BYTES_MAX - 16 * 1024
+/** Other protocols can write a larger body, but no answer over Remoting has room for it and its properties. */
+export const SHOWN_BODY_BYTES_MAX = COMMAND_BYTES_MAX - 64 * 1024
 export const BODY_BYTES_MAX = 4 * 1024 * 1024
 /** Settings of a topic that is made here: the usual ones take a quarter of the body that clients are promised. */
 export const TOPIC_CONFIG = { 'batch-bytes-max': BODY_BYTES_MAX }

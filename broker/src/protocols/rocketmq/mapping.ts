@@ -146,16 +146,19 @@ export function propertiesOf(record: StoredRecord, apart = contentOf(record).apa
   return found
 }
 
+/** Java's client keeps its receipt in this property, and drops a whole answer in which it cannot read one. */
+const RECEIPT = 'POP_CK'
+
 /** Bytes that end a name or a value can be in none. */
 function isPropertyName(name: string): boolean {
-  return name !== '' && !name.includes('\u0001') && !name.includes('\u0002')
+  return name !== '' && name !== RECEIPT && !name.includes('\u0001') && !name.includes('\u0002')
 }
 
-/** Text of one property; undefined: the message has none. */
+/** Text of one property; undefined: the message has none. Clients keep the last of a repeated one. */
 export function propertyOf(record: StoredRecord, name: string): string | undefined {
   if (name === PROPERTY.keys) return record.key === null ? undefined : textOf(record.key)
   const wanted = SHARED.get(name) ?? name
-  const value = record.headers.find(([header]) => header === wanted)?.[1]
+  const value = record.headers.findLast(([header]) => header === wanted)?.[1]
   return value && textOf(value)
 }
 
@@ -233,15 +236,23 @@ export function toStored(record: StoredRecord, place: Place, retries = 0): Store
   }
 }
 
-/** Properties, as many as fit; the user's come first. */
+/** Clients filter, acknowledge and order by these, so no other property may take their room. */
+const NEEDED: ReadonlySet<string> = new Set([
+  ...[PROPERTY.liteQueue, PROPERTY.liteOffset, PROPERTY.tags, PROPERTY.uniqueKey],
+  ...[PROPERTY.shardingKey, PROPERTY.keys],
+])
+
+/** Properties, as many as fit; the user's come before those that a broker adds. */
 export function encodeProperties(properties: Properties): Uint8Array {
   const whole = Buffer.from(joinProperties(properties))
   if (whole.length <= PROPERTIES_BYTES_MAX) return whole
   const fitting: (readonly [string, string])[] = []
   let bytes = 0
-  for (const property of properties) {
-    bytes += Buffer.byteLength(joinProperties([property]))
-    if (bytes > PROPERTIES_BYTES_MAX) break
+  const needed = properties.filter(([name]) => NEEDED.has(name))
+  for (const property of [...needed, ...properties.filter(([name]) => !NEEDED.has(name))]) {
+    const more = Buffer.byteLength(joinProperties([property]))
+    if (bytes + more > PROPERTIES_BYTES_MAX) continue
+    bytes += more
     fitting.push(property)
   }
   return Buffer.from(joinProperties(fitting))

@@ -26,6 +26,7 @@ export interface Wanted
     | 'waitMs'
     | 'filter'
     | 'host'
+    | 'bodyBytesMax'
     | 'lease'
     | 'keeper'
     | 'isFromFirst'

@@ -56,7 +56,7 @@ export class ShareLetters {
     if (served === undefined)
       throw new BrokerError('UNAVAILABLE', 'another broker has the partition')
     for (const run of givenUp) {
-      for await (const records of recordsWithin(served, run)) {
+      for await (const records of recordsWithin(served, run, { withBlanks: true })) {
         const letters = records.map((record) =>
           this.#letterOf({ ...place, run, record }, copiesRecord),
         )

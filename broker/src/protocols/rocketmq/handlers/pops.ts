@@ -11,12 +11,13 @@ import {
 } from '../call.ts'
 import { RocketMqError } from '../errors.ts'
 import { filterOf } from '../filters.ts'
-import { PULL_WAIT_MS_MAX } from '../limits.ts'
+import { PULL_WAIT_MS_MAX, SHOWN_BODY_BYTES_MAX } from '../limits.ts'
 import { liteName } from '../lite.ts'
 import { READ_NAME, retryTopicOf } from '../names.ts'
 import { EXPRESSION, RESPONSE } from '../packets.ts'
 import { type Received, receive, type Wanted } from '../receive.ts'
 import { liteGroupOf } from '../shards/lite-groups.ts'
+import { countInAnswer } from '../shards/partitions.ts'
 import { queueOfLite } from '../topic-types.ts'
 import { traceDelivered } from '../tracing.ts'
 import { readQueue } from './offsets.ts'
@@ -44,6 +45,7 @@ export function wantedIn(call: Call, lockMs: number, countField = 'maxMsgNums'):
     waitMs: Math.min(Math.max(0, numberField(call, 'pollTime', 0)), PULL_WAIT_MS_MAX),
     filter: filterOf({ expressionType, subString }),
     host: host.toString('hex'),
+    bodyBytesMax: SHOWN_BODY_BYTES_MAX,
     lease: services.newLease(),
     keeper: undefined,
     gone,
@@ -57,7 +59,16 @@ export async function peekMessage(call: Call): Promise<Answer> {
   const found = await receive(call.services, wantedIn(call, 0), 'peek')
   if (found.length === 0) return { code: RESPONSE.pullNotFound, fields: {} }
   const fields = { popTime: '0', reviveQid: '0', invisibleTime: '0', restNum: '0' }
-  return { fields, body: Buffer.concat(found.map(({ bytes }) => bytes)) }
+  return { fields, body: Buffer.concat(inOneAnswer(found)) }
+}
+
+/** Several owners may answer at the same moment. Messages that are left out come again when their lease ends. */
+function inOneAnswer(received: readonly Pick<Received, 'bytes'>[]): readonly Buffer[] {
+  const all = received.map(({ bytes }) => bytes)
+  return all.slice(
+    0,
+    countInAnswer(all, ({ length }) => length),
+  )
 }
 
 /** Waits like a pop, and only says whether the group has a message. */
@@ -91,11 +102,12 @@ export function popAnswer(
   received: readonly Pick<Received, 'bytes'>[],
 ): Answer {
   if (received.length === 0) return { code: RESPONSE.pollingTimeout, fields: {} }
-  services.counts.messagesOut += received.length
-  services.traffic.delivered(topic, group, received.length)
+  const messages = inOneAnswer(received)
+  services.counts.messagesOut += messages.length
+  services.traffic.delivered(topic, group, messages.length)
   const [popTime = '', reviveQid = ''] = lease.split('-')
   const fields = { popTime, reviveQid, invisibleTime: String(lockMs), restNum: '0' }
-  const body = Buffer.concat(received.map(({ bytes }) => bytes))
+  const body = Buffer.concat(messages)
   traceDelivered(services.tracing, body, group)
   return { fields, body }
 }

@@ -3,7 +3,7 @@
 import { type Answer, authorizeGroup, type Call, numberField, textField } from '../call.ts'
 import { RocketMqError } from '../errors.ts'
 import { type Filter, filterOf } from '../filters.ts'
-import { PULL_MESSAGES_MAX, PULL_WAIT_MS_MAX } from '../limits.ts'
+import { PULL_MESSAGES_MAX, PULL_WAIT_MS_MAX, SHOWN_BODY_BYTES_MAX } from '../limits.ts'
 import { EXPRESSION, PULL_FLAG, RESPONSE } from '../packets.ts'
 import type { PullTold } from '../shards/partitions.ts'
 import { traceDelivered } from '../tracing.ts'
@@ -32,6 +32,7 @@ export async function pullMessage(call: Call): Promise<Answer> {
     waitMs: Math.min(Math.max(0, wantedMs), PULL_WAIT_MS_MAX),
     filter: wantedFilter(call, flags),
     host: call.host.toString('hex'),
+    bodyBytesMax: SHOWN_BODY_BYTES_MAX,
   }
   const told = await calls.ask(topics.shardOf(topic, partition), ['pull', asked], {
     signal: call.gone,

@@ -10,7 +10,7 @@ import type { Answering } from './calls.ts'
 import { liteGroupOf } from './lite-groups.ts'
 import { LiteIndex } from './lite-index.ts'
 import { watch } from './partitions.ts'
-import type { Found, PopAsked, Popped, Pops, Queue } from './pops.ts'
+import { type Found, isEnough, type PopAsked, type Popped, type Pops, type Queue } from './pops.ts'
 
 export interface LitePopAsked extends Omit<PopAsked, 'partitions' | 'filter'> {
   /** Lite topics by partition. */
@@ -99,12 +99,13 @@ export class LitePops implements Pick<Answering, keyof LitePopCalls> {
       )
       const found: LiteFound[] = []
       for (const queue of queues) {
-        if (found.length >= asked.messagesMax) break
+        if (isEnough(found, asked)) break
         found.push(...(await this.#take(queue, asked, asked.messagesMax - found.length)))
       }
       if (found.length > 0 || clock.nowMs() >= untilMs || signal?.aborted === true) {
         news.stop()
-        return { ...pops.told(found, asked), lites: found.map(({ lite }) => lite) }
+        const told = pops.told(found, asked)
+        return { ...told, lites: found.slice(0, told.popped.length).map(({ lite }) => lite) }
       }
       await news.within(untilMs - clock.nowMs(), clock)
     }
@@ -154,7 +155,7 @@ export class LitePops implements Pick<Answering, keyof LitePopCalls> {
       for (const offset of offsets.filter((each) => each >= first && each <= last)) {
         const record = await index.message(offset)
         if (record === undefined) gone.push(offset)
-        else found.push({ record, partition, count, lite })
+        else found.push({ record, partition, count, lite, share })
       }
     }
     if (!index.isServed) return []

@@ -12,7 +12,13 @@ import {
 } from '../../../core/topics/topic-logs.ts'
 import { type StoredMessage, storedBytes, writeStored } from '../codec/stored-message.ts'
 import type { Filter, Filters } from '../filters.ts'
-import { FILTERED_MAX, FRESH_BYTES_MAX, PULL_BYTES, SEARCH_MS_MAX } from '../limits.ts'
+import {
+  ANSWER_BYTES_MAX,
+  FILTERED_MAX,
+  FRESH_BYTES_MAX,
+  PULL_BYTES,
+  SEARCH_MS_MAX,
+} from '../limits.ts'
 import { type MessageContent, propertyOf, toContent, toRecord, toStored } from '../mapping.ts'
 import type { Answering } from './calls.ts'
 
@@ -38,6 +44,8 @@ export interface PullAsked extends Queue {
   readonly filter: Filter | undefined
   /** Hexadecimal: that of the broker that the client asks. */
   readonly host: string
+  /** Messages with a larger body are passed over; absent: none is. */
+  readonly bodyBytesMax?: number
 }
 
 interface Ends {
@@ -165,10 +173,12 @@ export class Partitions implements Pick<Answering, keyof PartitionCalls> {
       const found = await this.#look(reader, next, asked)
       next = found.next
       lookedAt += found.lookedAt
-      const messages = found.matching.length
-      if (messages > 0) {
+      if (found.matching.length > 0) {
         growth.stop()
-        const bytes = encoded(found.matching, { ...asked, topic })
+        const all = stored(found.matching, { ...asked, topic })
+        const messages = countInAnswer(all, storedBytes)
+        const bytes = encodeMessages(all.slice(0, messages))
+        next = all[messages]?.queueOffset ?? next
         return { ...ends, outcome: 'found', next, messages, bytes }
       }
       const isLate = clock.nowMs() >= untilMs || signal?.aborted === true
@@ -183,14 +193,14 @@ export class Partitions implements Pick<Answering, keyof PartitionCalls> {
     }
   }
 
-  async #look(reader: RecordReader, from: number, { filter, messagesMax }: PullAsked) {
+  async #look(reader: RecordReader, from: number, asked: PullAsked) {
+    const { filter, messagesMax } = asked
     const recordsMax = filter === undefined ? messagesMax : Math.max(messagesMax, FILTERED_MAX / 16)
     const { records, next } = await reader.read(from, { bytesMax: PULL_BYTES, recordsMax })
-    if (filter === undefined) return { matching: records, next, lookedAt: records.length }
-    const matches = this.#options.filters.matcher(filter)
+    const matches = filter && this.#options.filters.matcher(filter)
     const matching: StoredRecord[] = []
     for (const record of records) {
-      if (!matches(record)) continue
+      if (isTooLarge(record, asked) || matches?.(record) === false) continue
       if (matching.length === messagesMax) {
         return { matching, next: record.offset, lookedAt: records.length }
       }
@@ -231,7 +241,7 @@ export class Partitions implements Pick<Answering, keyof PartitionCalls> {
       next = after
     }
     const all = found.slice(0, messagesMax)
-    return { count: all.length, bytes: encoded(all, { ...asked, topic }) }
+    return { count: all.length, bytes: encodeMessages(stored(all, { ...asked, topic })) }
   }
 
   readonly message: Answering['message'] = async ({ offset, isTimeOnly, ...queue }, { at }) => {
@@ -294,12 +304,29 @@ export function appendAll(
   }
 }
 
-function encoded(
+function stored(
   records: readonly StoredRecord[],
   { topic, partition, host }: Pick<PullAsked, 'topic' | 'partition' | 'host'>,
-): Buffer {
+): readonly StoredMessage[] {
   const place = { topic, partition, storeHost: Buffer.from(host, 'hex') }
-  return encodeMessages(records.map((record) => toStored(record, place)))
+  return records.map((record) => toStored(record, place))
+}
+
+export function isTooLarge(
+  { value }: StoredRecord,
+  { bodyBytesMax }: Pick<PullAsked, 'bodyBytesMax'>,
+): boolean {
+  return bodyBytesMax !== undefined && (value?.length ?? 0) > bodyBytesMax
+}
+
+/** How many of the messages go into one answer; the first one always does. */
+export function countInAnswer<T>(messages: readonly T[], bytesOf: (message: T) => number): number {
+  let bytes = 0
+  for (let at = 0; at < messages.length; at++) {
+    bytes += bytesOf(messages[at] as T)
+    if (bytes > ANSWER_BYTES_MAX && at > 0) return at
+  }
+  return messages.length
 }
 
 export function encodeMessages(messages: readonly StoredMessage[]): Buffer {

@@ -22,13 +22,14 @@ import {
   type StoredRecord,
   type TopicLogs,
 } from '../../../core/topics/topic-logs.ts'
+import { storedBytes } from '../codec/stored-message.ts'
 import type { Filter, Filters } from '../filters.ts'
-import { FRESH_BYTES_MAX, POPPED_MAX, PULL_BYTES, RETRIES_MAX } from '../limits.ts'
+import { BODY_BYTES_MAX, FRESH_BYTES_MAX, POPPED_MAX, PULL_BYTES, RETRIES_MAX } from '../limits.ts'
 import { toStored } from '../mapping.ts'
 import type { Answering } from './calls.ts'
 import { isLiteGroup, plainGroupOf } from './lite-groups.ts'
 import type { CommittedOffset } from './offsets.ts'
-import { encodeMessages, watch } from './partitions.ts'
+import { countInAnswer, encodeMessages, isTooLarge, watch } from './partitions.ts'
 
 export interface PopAsked {
   readonly group: string
@@ -43,6 +44,8 @@ export interface PopAsked {
   readonly filter: Filter | undefined
   /** Hexadecimal: that of the broker that the client asks. */
   readonly host: string
+  /** Messages with a larger body become dead letters at once; absent: none does. */
+  readonly bodyBytesMax?: number
   readonly lease: string
   /** The lease lasts while it is alive, see `ClientTable`; undefined: it ends by its time. */
   readonly keeper: string | undefined
@@ -206,7 +209,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
       )
       const found: Found[] = []
       for (const queue of queues) {
-        if (found.length >= asked.messagesMax) break
+        if (isEnough(found, asked)) break
         found.push(...(await find(queue, asked.messagesMax - found.length)))
       }
       const isLate = clock.nowMs() >= untilMs || signal?.aborted === true
@@ -218,24 +221,33 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
     }
   }
 
-  told(found: readonly Found[], { topic, host }: Pick<PopAsked, 'topic' | 'host'>) {
+  /** Messages that do not fit the answer are given back. */
+  told(
+    found: readonly Found[],
+    { topic, host, lease }: Pick<PopAsked, 'topic' | 'host' | 'lease'>,
+  ) {
     const name = this.#options.topics.byId(topic)?.name ?? ''
     const storeHost = Buffer.from(host, 'hex')
     const messages = found.map(({ record, partition, count }) =>
       toStored(record, { topic: name, partition, storeHost }, count - 1),
     )
-    const popped = found.map(({ record, partition, count }) => {
+    const fitting = countInAnswer(messages, storedBytes)
+    for (const { share, record } of found.slice(fitting)) {
+      void share?.settle(lease, [verdictOn(record.offset, 'withdraw')])
+    }
+    const popped = found.slice(0, fitting).map(({ record, partition, count }) => {
       return { partition, offset: record.offset, count }
     })
-    return { popped, bytes: encodeMessages(messages) }
+    return { popped, bytes: encodeMessages(messages.slice(0, fitting)) }
   }
 
   /** Messages that the filter leaves out are done for the group. */
   async #take(
     { partition, served, share }: Queue,
-    { lease, lockMs, keeper, isOrdered, filter }: PopAsked,
+    asked: PopAsked,
     recordsMax: number,
   ): Promise<readonly Found[]> {
+    const { lease, lockMs, keeper, isOrdered, filter } = asked
     const matches = filter === undefined ? undefined : this.#options.filters.matcher(filter)
     const wanted = {
       bytesMax: PULL_BYTES,
@@ -251,28 +263,26 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
       const { runs } = await share.take(lease, served, wanted)
       if (runs.length === 0) return []
       const found: Found[] = []
-      const others: number[] = []
+      const verdicts: ReturnType<typeof verdictOn>[] = []
       for (const span of runs) {
         let next = span.first
-        // Offsets without a record were compacted away.
+        // Offsets without a record were compacted away, or are in a batch that cannot be opened.
         const pass = (end: number): void => {
-          for (; next < end; next++) others.push(next)
+          for (; next < end; next++) verdicts.push(verdictOn(next, 'accept'))
           next = end + 1
         }
-        for await (const records of recordsWithin(served, span, share.ahead)) {
+        for await (const records of recordsWithin(served, span, { ahead: share.ahead })) {
           for (const record of records) {
             pass(record.offset)
-            if (matches?.(record) === false) others.push(record.offset)
-            else found.push({ record, partition, count: span.count })
+            if (matches?.(record) === false) verdicts.push(verdictOn(record.offset, 'accept'))
+            else if (isTooLarge(record, asked)) verdicts.push(verdictOn(record.offset, 'reject'))
+            else found.push({ record, partition, count: span.count, share })
           }
         }
         if (!served.isServed) return []
         pass(span.last + 1)
       }
-      if (others.length > 0) {
-        const verdicts = others.map((offset) => verdictOn(offset, 'accept'))
-        await share.settle(lease, verdicts)
-      }
+      if (verdicts.length > 0) await share.settle(lease, verdicts)
       if (found.length > 0) return found
     }
   }
@@ -347,6 +357,17 @@ export interface Found {
   readonly record: StoredRecord
   readonly partition: number
   readonly count: number
+  /** It is leased there; absent: it is only shown. */
+  readonly share?: SharePartition
+}
+
+/** Further queues are not read for an answer that may have no room for their messages. */
+export function isEnough(
+  found: readonly Found[],
+  { messagesMax }: Pick<PopAsked, 'messagesMax'>,
+): boolean {
+  const bytes = found.reduce((sum, { record }) => sum + (record.value?.length ?? 0), 0)
+  return found.length >= messagesMax || bytes >= BODY_BYTES_MAX
 }
 
 async function peek({ partition, served, share }: Queue, recordsMax: number): Promise<Found[]> {
