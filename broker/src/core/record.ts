@@ -34,9 +34,9 @@ export function toKeyedRecord(message: Message, shared: readonly RecordHeader[] 
 
 /** It was published to an address: a protocol that writes whole batches gives its records no such headers. */
 export function cameByAddress({ headers }: Pick<StoredRecord, 'headers'>): boolean {
-  const [[name, address] = [], [next] = []] = headers
+  const first = headers[0]
   // An exchange that leads to a stream gives its messages no address.
-  return name === 'address' && next === 'delivery' && address?.length !== 0
+  return first?.[0] === 'address' && headers[1]?.[0] === 'delivery' && first[1].length !== 0
 }
 
 /** Set by brokers only: nobody may bring them along. */

@@ -22,6 +22,7 @@ import {
   setAppendTime,
 } from '@robust/storage-adapters'
 import type { Clock } from '../ports/clock.ts'
+import { cameByAddress } from '../record.ts'
 import type { CommitOutcome, ShardWriter } from '../shard-writer.ts'
 import type { StoragePressure } from '../storage-pressure.ts'
 import { decodeJson, encodeJson, rangeOf, scanAll } from '../stored.ts'
@@ -431,6 +432,9 @@ export class PartitionLog {
       this.#options.writer.onCommit(done)
       return -1
     }
+    // The fan-out tells or leaves a whole batch by its first record.
+    const first = this.#pending[0]
+    if (first !== undefined && cameByAddress(first) !== cameByAddress(record)) this.stagePending()
     if (token !== '') this.#tokens.notePending(token)
     if (this.#pending.length === 0) this.#options.clock.defer(() => this.stagePending())
     this.#pending.push(record)

@@ -4,7 +4,7 @@
 import { createMemoryStorage, encodeRecordBatch } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { CoreCluster, messageTo, TestClient, wanting } from '../../testing/core-cluster.ts'
-import { batchOf, gzipped, LogBench, markerOf } from '../../testing/log-fixtures.ts'
+import { batchOf, gzipped, LogBench, markerOf, recordOf } from '../../testing/log-fixtures.ts'
 import { DEFAULT_LOG_POLICY } from '../logs/log-policy.ts'
 import { toKeyedRecord } from '../record.ts'
 import { FanOutBudget } from './fan-out-budget.ts'
@@ -221,6 +221,21 @@ describe('a relay', () => {
     room.give('there', others)
     await bench.commit()
     expect(waiting).toHaveLength(0)
+    relays.stop()
+  })
+
+  test.each([
+    ['address', 'record', 'record'],
+    ['record', 'address', 'record'],
+  ])('tells of single records only, when %s, %s and %s come in one turn', async (...kinds) => {
+    const { bench, log, relays, waiting } = await slowRelay()
+    for (const kind of kinds) {
+      if (kind === 'record') log.appendRecord(recordOf('=x'), () => undefined)
+      else log.append(toKeyedRecord(messageTo('orders', 'by address')), () => undefined)
+    }
+    await bench.commit()
+    await bench.commit()
+    expect(waiting).toHaveLength(2)
     relays.stop()
   })
 
