@@ -77,6 +77,7 @@ interface Staged {
   count: number
   /** Operations that are added when nothing else will be, by the part that adds them. */
   late: Map<object, () => readonly Operation[]>
+  isSealed: boolean
   done: ((outcome: CommitOutcome) => void)[]
 }
 
@@ -334,13 +335,12 @@ export class ShardWriter {
   /** The operations that collect for the next commit; a new set when it is full or `clashes`. */
   #stage(bytes: number, clashes?: (staged: Staged) => boolean): Staged {
     let staged = this.#queue[this.#queue.length - 1]
-    const inFlight = this.#running && this.#queue.length === 1
     const full =
       staged !== undefined &&
       (staged.count >= COMMIT_OPERATIONS_MAX || staged.bytes + bytes > COMMIT_BYTES_MAX)
     const mustSplit = full && !this.#together
-    if (staged === undefined || inFlight || mustSplit || clashes?.(staged) === true) {
-      if (staged !== undefined && !inFlight) this.#seal(staged)
+    if (staged === undefined || staged.isSealed || mustSplit || clashes?.(staged) === true) {
+      if (staged !== undefined) this.#seal(staged)
       staged = newStaged()
       if (!this.#lost) this.#queue.push(staged)
     }
@@ -350,7 +350,10 @@ export class ShardWriter {
     return staged
   }
 
+  /** It comes before anything is staged behind: late operations must not tell of changes that are in a later commit. */
   #seal(staged: Staged): void {
+    if (staged.isSealed) return
+    staged.isSealed = true
     for (const make of staged.late.values()) {
       for (const operation of make()) {
         if (operation.kind !== 'trim') staged.operations.push(operation)
@@ -519,6 +522,7 @@ function newStaged(): Staged {
     bytes: 0,
     count: 0,
     late: new Map(),
+    isSealed: false,
     done: [],
   }
 }

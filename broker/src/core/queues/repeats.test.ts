@@ -1,7 +1,7 @@
 /** A broker sends again what a queue's owner has not answered. The queue has it once, and never less than once. */
 import { createMemoryStorage } from '@robust/storage-adapters'
 import fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { CoreCluster, type CoreNode, messageTo } from '../../testing/core-cluster.ts'
 import { valuesOf } from '../../testing/queue-fixtures.ts'
 import { settle } from '../../testing/virtual-clock.ts'
@@ -82,6 +82,30 @@ test('a message that found the queue full is not taken for a repetition of those
   await failOver()
   expect(await stored()).toEqual(['1', '3'])
   expect(told).toEqual(['1 accepted', 'too large refused', '3 accepted'])
+})
+
+test('a stamp is stored no earlier than its message, which was published on hearing of another', async () => {
+  const { cluster, node, told, publish, stored } = await begin()
+  const commit = cluster.storage.commit.bind(cluster.storage)
+  const waiting: (() => void)[] = []
+  const slow = vi.spyOn(cluster.storage, 'commit').mockImplementation(async (request) => {
+    await new Promise<void>((resolve) => waiting.push(resolve))
+    return commit(request)
+  })
+  const commitOne = async (): Promise<void> => {
+    waiting.shift()?.()
+    await settle()
+  }
+  node('b').messaging.publish(messageTo(QUEUE, '1'), { settle: () => publish('3', { at: 'b' }) })
+  await settle()
+  publish('2', { at: 'b' })
+  await commitOne()
+  await commitOne()
+  slow.mockRestore()
+  await cluster.own(0, 'c')
+  await commitOne()
+  expect(await stored()).toEqual(['1', '2', '3'])
+  expect(told).toEqual(['2 accepted', '3 accepted'])
 })
 
 test('a transient message is not taken again when the link breaks', async () => {
