@@ -196,9 +196,7 @@ export class AttachedSession implements Subscriber {
     if (!this.#isHere) this.#askStart()
     for (const subscription of this.subscriptions()) {
       // Durable sessions are members while they are away: nothing is missed until it has joined again.
-      if (isShared(subscription.filter)) {
-        this.#memberships.join(subscription.plain).catch(() => undefined)
-      }
+      if (isShared(subscription.filter)) this.#memberships.resume(subscription.plain)
     }
   }
 

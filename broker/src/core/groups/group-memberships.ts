@@ -3,6 +3,7 @@
  * when that moves, and says what the client has got, together for all of a turn.
  */
 
+import { BrokerError } from '../errors.ts'
 import type { Subscription } from '../message.ts'
 import { withDelivery } from '../message.ts'
 import type { Clock } from '../ports/clock.ts'
@@ -73,8 +74,27 @@ export class GroupMemberships {
 
   /** Ownership of shards has changed, or a stream to an owner was lost with what was on it. */
   rejoin(shards: ReadonlySet<number>): void {
-    for (const subscription of this.#groups.values()) {
-      if (shards.has(this.#shardOf(subscription.filter))) this.#background(this.#join(subscription))
+    for (const group of this.#groups.keys()) {
+      if (shards.has(this.#shardOf(group))) void this.#insist(group)
+    }
+  }
+
+  /** Does the same as `join` for a subscription that the session had before this connection. */
+  resume(subscription: Subscription): void {
+    this.#groups.set(subscription.filter, subscription)
+    void this.#insist(subscription.filter)
+  }
+
+  /** The client cannot be told of a failure, and would stay connected and get nothing. */
+  async #insist(group: string): Promise<void> {
+    while (!this.#ended) {
+      const subscription = this.#groups.get(group)
+      if (subscription === undefined) return
+      try {
+        return await this.#join(subscription)
+      } catch (error) {
+        if (!(error instanceof BrokerError) || error.code !== 'UNAVAILABLE') return
+      }
     }
   }
 

@@ -5,6 +5,8 @@ import { GroupShard } from '../../functions/group-shard.ts'
 import { CoreCluster, messageTo, TestClient, wanting } from '../../testing/core-cluster.ts'
 import { settle, VirtualClock } from '../../testing/virtual-clock.ts'
 import type { AttachedSession } from '../attached-session.ts'
+import type { HostedShards } from '../hosted-shard.ts'
+import { SHARD_WAIT_MS } from '../limits.ts'
 import type { Subscription } from '../message.ts'
 import { ShardWriter } from '../shard-writer.ts'
 import { rangeOf } from '../stored.ts'
@@ -290,6 +292,30 @@ describe('a shared subscription', () => {
     await cluster.clock.advance(100)
     expect(away.client.shared).toEqual(['0', '1', '2'])
   })
+
+  test.each(['link', 'owner', 'connection'])(
+    'goes on with a member after a new %s, however long the owner takes to serve',
+    async (news) => {
+      const cluster = await clusterOf('a', 'b', 'c')
+      const shard = shardOfGroup(GROUP, 8)
+      await cluster.own(shard, 'a')
+      const options = { durable: true, cleanStart: false }
+      let { client } = await member(cluster, 'b', 'patient', options)
+      const hosted = cluster.nodes.get('a')?.hosted as HostedShards
+      const get = hosted.get.bind(hosted)
+      if (news === 'link') await cluster.cut('a', 'b')
+      const opening = vi.spyOn(hosted, 'get')
+      opening.mockImplementation((asked) => (asked === shard ? undefined : get(asked)))
+      if (news === 'link') await cluster.cut('a', 'b', false)
+      else if (news === 'owner') await cluster.own(shard, 'a')
+      else ({ client } = await member(cluster, 'c', 'patient', options))
+      await cluster.clock.advance(2 * SHARD_WAIT_MS)
+      opening.mockRestore()
+      await publish(cluster, 'a', 3)
+      await cluster.clock.advance(5_000)
+      expect(client.shared).toEqual(numbers(3))
+    },
+  )
 
   test('is left by unsubscribing, and ends with its last member', async () => {
     const cluster = await clusterOf('a', 'b')
