@@ -90,6 +90,30 @@ describe('ShardWriter', () => {
     expect(await valuesOf(real, 'log')).toEqual(['0:a', '1:b', '2:c', '3:d'])
   })
 
+  test('late operations are in one commit with a change that is made on hearing of the commit before', async () => {
+    const commits: string[][] = []
+    const { storage } = storageWith((request, really) => {
+      commits.push(request.operations.map((one) => ('key' in one ? one.key : one.kind)))
+      if (commits.length === 1) change()
+      return really()
+    })
+    const { writer } = await opened(storage)
+    let count = 0
+    const change = (): void =>
+      writer.batch(() => {
+        const value = Buffer.alloc(0)
+        writer.beforeCommit(writer, () => [{ kind: 'put', key: `up to ${count}`, value }])
+        writer.put(String(++count), value)
+      })
+    change()
+    writer.onCommit(change)
+    await writer.drained()
+    expect(commits).toEqual([
+      ['1', 'up to 1'],
+      ['2', '3', 'up to 3'],
+    ])
+  })
+
   test('an unknown outcome that was applied is not applied twice', async () => {
     let failures = 1
     const { storage, real } = storageWith(async (_request, really) => {
