@@ -13,6 +13,7 @@ import { settle } from '../../testing/virtual-clock.ts'
 import type { ClientMove } from '../shared/protocol-server.ts'
 import { TRANSACTION_MS } from './limits.ts'
 import { type Composite, FrameType } from './packets.ts'
+import { Transactions } from './transactions.ts'
 
 let bench: Amqp10Bench
 
@@ -234,6 +235,27 @@ describe('a transaction', () => {
     client.stream.destroy()
     await other.receiver(0, address('q'))
     expect(other.take('transfer')).toHaveLength(1)
+  })
+
+  test('that grows too large by the messages of one link holds none of the next link', async () => {
+    const { client, state } = await declaredFor('q')
+    for (const id of [1, 2]) {
+      transfer(client, id, messageOf('m'))
+      await client.receiver(id, address('q'), 1)
+    }
+    const other = await bench.client('other')
+    const bytes = vi.spyOn(Transactions.prototype, 'bytes', 'get').mockReturnValue(Infinity)
+    const accepted = { ...state, outcome: { name: 'accepted' } } as const
+    const both = { first: 0, last: 1, settled: true, state: accepted }
+    client.send({ name: 'disposition', role: true, ...both })
+    await settle()
+    bytes.mockRestore()
+    expect(client.take('end')).toMatchObject([
+      { error: { condition: 'amqp:resource-limit-exceeded' } },
+    ])
+    client.stream.destroy()
+    await other.receiver(0, address('q'))
+    expect(other.take('transfer')).toHaveLength(2)
   })
 
   test('keeps what it has settled from others when the connection breaks during its commit', async () => {

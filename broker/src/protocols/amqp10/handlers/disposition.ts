@@ -35,7 +35,6 @@ export function settleFor(session: Session, disposition: CompositeOf<'dispositio
   const isOver = settled || (state !== undefined && state.name !== 'received')
   if (!isOver) return
   const deliveries = taken(session, first, last)
-  if (state?.name === 'transactionalState') requireOpen(session, state.txnId, deliveries)
   const byLink = groupedByLink(deliveries)
   let left = byLink.length
   // The client forgets its deliveries when it hears of it.
@@ -44,8 +43,20 @@ export function settleFor(session: Session, disposition: CompositeOf<'dispositio
     if (settled || left > 0) return
     session.send({ name: 'disposition', role: Role.sender, first, last, settled: true, state })
   }
-  for (const [link, messages] of byLink) settle(session, link, { messages, state, stored: answer })
-  if (byLink.length === 0) answer()
+  let begun = 0
+  try {
+    if (byLink.length === 0) answer()
+    else if (state?.name === 'transactionalState') session.endpoint.transactions.find(state.txnId)
+    for (const [link, messages] of byLink) {
+      begun++
+      settle(session, link, { messages, state, stored: answer })
+    }
+  } catch (error) {
+    // The transaction is unknown, or has grown too large. That ends the session, which gives back what is unsettled.
+    const rest = new Set(byLink.slice(begun).map(([link]) => link))
+    for (const one of deliveries) if (rest.has(one.link)) session.unsettled.set(one.id, one)
+    throw error
+  }
 }
 
 function groupedByLink(deliveries: readonly Delivery[]): [DeliveringLink, Received[]][] {
@@ -59,20 +70,6 @@ function groupedByLink(deliveries: readonly Delivery[]): [DeliveringLink, Receiv
     else messages.push(message)
   }
   return [...byLink]
-}
-
-/** Throws Amqp10Error when there is no such transaction. That ends the session, which gives back what is unsettled. */
-function requireOpen(
-  session: Session,
-  txnId: Buffer | undefined,
-  deliveries: readonly Delivery[],
-): void {
-  try {
-    if (deliveries.length > 0) session.endpoint.transactions.find(txnId)
-  } catch (error) {
-    for (const delivery of deliveries) session.unsettled.set(delivery.id, delivery)
-    throw error
-  }
 }
 
 function settle(
