@@ -273,7 +273,8 @@ export class MemoryBroker {
       if (taker === undefined) return
       const message = this.lease(queue, queue.ready.shift() as Stored)
       taker.credit--
-      taker.held.add(message.receipt.lease.number)
+      if (taker.options.settled) queue.leased.delete(message.receipt.lease.number)
+      else taker.held.add(message.receipt.lease.number)
       taker.options.onMessage(message)
     }
   }

@@ -69,6 +69,7 @@ export class Amqp10Client {
   readonly stream: MemoryStream
   readonly answers: Answer[] = []
   readonly headers: Buffer[] = []
+  heartbeats = 0
 
   constructor() {
     const reader = new FrameReader(1 << 24, {
@@ -86,7 +87,10 @@ export class Amqp10Client {
   }
 
   #take({ channel, bytes, start, end }: FrameView): void {
-    if (start === end) return
+    if (start === end) {
+      this.heartbeats++
+      return
+    }
     const reader = new ByteReader(bytes)
     reader.position = start
     reader.limit(end)
@@ -173,6 +177,7 @@ export class Amqp10Bench {
   readonly resources = new LocalResources()
   readonly backends: Backend[] = []
   readonly server: Amqp10Server
+  servers = ['127.0.0.1:5672', '[::1]:5772']
   #port = 10_000
 
   /** `products`: as `--amqp-product` takes them. */
@@ -204,7 +209,7 @@ export class Amqp10Bench {
       newName: () => randomBytes(16).toString('base64url'),
       clusterName: () => 'test',
       productOf: productsOf(products),
-      serversBy: () => ['127.0.0.1:5672', '[::1]:5772'],
+      serversBy: () => this.servers,
       matcherOf: (selector) => recordMatcher(selector, { readable: (record) => record }),
       administer: () => Promise.resolve({ status: 404, body: '' }),
       readable: (record) => record,

@@ -1,6 +1,7 @@
 /** The only file of AMQP 1.0 that touches a socket: bytes in, back-pressure, bytes out, heartbeats, close. */
 import type { Duplex } from 'node:stream'
 import { BareSocket, type Taker } from '@robust/proto/node-internals'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { Arrival } from '../shared/hand-over.ts'
 import { afterAnswers } from '../shared/last-answers.ts'
 import { Outbox } from '../shared/outbox.ts'
@@ -37,8 +38,7 @@ export class Amqp10Connection implements Transport, Taker {
   /** The client wants to hear of us in this time. */
   #heartbeatMs = 0
   #readAtMs: number
-  #writtenAtMs: number
-  #bytesWritten = 0
+  #heartbeat: Timer | undefined
   #isActive = false
   #isClosed = false
   #linger: NodeJS.Timeout | undefined
@@ -53,7 +53,6 @@ export class Amqp10Connection implements Transport, Taker {
     this.id = `amqp-${peer.address}:${peer.port}`
     this.#beganAtMs = clock.nowMs()
     this.#readAtMs = this.#beganAtMs
-    this.#writtenAtMs = this.#beganAtMs
     this.#connectedAtMs = clock.wallMs()
     this.outbox = new Outbox(this.#socket)
     const identity = new ClientIdentity({ ...doors, id: this.id, listenerName, peer })
@@ -171,6 +170,16 @@ export class Amqp10Connection implements Transport, Taker {
 
   agreed(heartbeatMs: number): void {
     this.#heartbeatMs = heartbeatMs
+    if (heartbeatMs > 0) this.#beatLater()
+  }
+
+  /** Clients may ask for less than the second between two checks. [AMQP 1.0 section 2.4.5] */
+  #beatLater(): void {
+    const { clock } = this.#options.services
+    this.#heartbeat = clock.after(Math.min(this.#heartbeatMs / 2, IDLE_MS), () => {
+      if (this.endpoint.state !== 'opening') this.outbox.slice(EMPTY_FRAME, 0, EMPTY_FRAME.length)
+      this.#beatLater()
+    })
   }
 
   /** Called about every second. */
@@ -183,21 +192,11 @@ export class Amqp10Connection implements Transport, Taker {
       return
     }
     this.endpoint.check()
-    this.#beat(nowMs)
+    this.#listen(nowMs)
   }
 
   /** Any traffic is as good as a heartbeat. [AMQP 1.0 section 2.4.5] */
-  #beat(nowMs: number): void {
-    const { bytesWritten } = this.outbox
-    if (bytesWritten !== this.#bytesWritten) {
-      this.#bytesWritten = bytesWritten
-      this.#writtenAtMs = nowMs
-    } else if (
-      this.#heartbeatMs > 0 &&
-      nowMs - this.#writtenAtMs >= this.#heartbeatMs / 2 - 1_000
-    ) {
-      this.outbox.slice(EMPTY_FRAME, 0, EMPTY_FRAME.length)
-    }
+  #listen(nowMs: number): void {
     if (this.#isActive || this.#held !== 0) {
       this.#isActive = false
       this.#readAtMs = nowMs
@@ -216,6 +215,7 @@ export class Amqp10Connection implements Transport, Taker {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#heartbeat?.cancel()
     this.outbox.flush()
     this.outbox.close()
     const socket = this.#socket

@@ -13,9 +13,8 @@ import { actingAs } from '../../core/ports/audit.ts'
 import type { Queues } from '../../core/queues/queues.ts'
 import type { Access } from '../../security/access.ts'
 import { ByteReader } from '../shared/byte-reader.ts'
-import { ByteWriter } from '../shared/byte-writer.ts'
 import type { Outbox } from '../shared/outbox.ts'
-import { expectComposite, readComposite, writeComposite } from './codec/composites.ts'
+import { expectComposite, readComposite } from './codec/composites.ts'
 import { DecodeError } from './codec/decode-error.ts'
 import type { FrameTaker, FrameView } from './codec/frame-reader.ts'
 import { readPlainTransfer } from './codec/transfer.ts'
@@ -23,23 +22,19 @@ import type { Value } from './codec/values.ts'
 import { holdContainer } from './container-ids.ts'
 import { Amqp10Error, asAmqp10Error } from './errors.ts'
 import { failoverServers } from './failover-servers.ts'
+import { frameWithin } from './frames.ts'
 import type { Answer, ClientIdentity } from './identity.ts'
 import {
   CHANNEL_MAX,
   CLOSING_MS,
   FRAME_BYTES_MAX,
   FRAME_BYTES_MIN,
+  HEARTBEAT_MS_MIN,
   IDLE_MS,
   OWED_BYTES_MAX,
   PENDING_BYTES_MAX,
 } from './limits.ts'
-import {
-  type Composite,
-  type CompositeOf,
-  type Fields,
-  FRAME_HEAD_BYTES,
-  FrameType,
-} from './packets.ts'
+import { type Composite, type CompositeOf, type Fields, FrameType } from './packets.ts'
 import type { Amqp10Services } from './services.ts'
 import { Session } from './session.ts'
 import { Transactions } from './transactions.ts'
@@ -84,6 +79,7 @@ export class Endpoint implements FrameTaker {
   state: EndpointState = 'new'
   /** The largest frame that the client takes. */
   frameBytesMax = FRAME_BYTES_MIN
+  #channelMax = CHANNEL_MAX
   containerId = ''
   /** No other connection of the cluster has the container id. */
   isSole = false
@@ -142,15 +138,17 @@ export class Endpoint implements FrameTaker {
     return this.#sessions.values()
   }
 
-  send(channel: number, composite: Composite, type: number = FrameType.amqp): void {
-    const writer = new ByteWriter({ headBytes: FRAME_HEAD_BYTES, capacityBytes: 256 })
-    writeComposite(writer, composite)
-    const frame = writer.finish(0)
+  /** False: it is larger than the client takes, and was not sent. */
+  send(channel: number, composite: Composite, type: number = FrameType.amqp): boolean {
+    const bytesMax = type === FrameType.amqp ? this.frameBytesMax : FRAME_BYTES_MAX
+    const frame = frameWithin(composite, bytesMax)
+    if (frame === undefined) return false
     frame.writeUInt32BE(frame.length, 0)
     frame[4] = 2
     frame[5] = type
     frame.writeUInt16BE(channel, 6)
     this.transport.outbox.slice(frame, 0, frame.length)
+    return true
   }
 
   #say(header: Buffer): void {
@@ -262,7 +260,7 @@ export class Endpoint implements FrameTaker {
     if (this.state !== 'open') throw new Amqp10Error('amqp:illegal-state', 'an open is missing')
     const session = this.#sessions.get(channel)
     if (composite.name === 'begin') {
-      if (session !== undefined || channel > CHANNEL_MAX) {
+      if (session !== undefined || channel > this.#channelMax) {
         throw new Amqp10Error('amqp:connection:framing-error', `no session can begin on ${channel}`)
       }
       const begun = new Session(this, channel, composite)
@@ -281,13 +279,18 @@ export class Endpoint implements FrameTaker {
       const text = `max-frame-size ${maxFrameSize} is below ${FRAME_BYTES_MIN}`
       throw new Amqp10Error('amqp:invalid-field', text)
     }
+    if (idleTimeOut > 0 && idleTimeOut < HEARTBEAT_MS_MIN) {
+      const text = `idle-time-out ${idleTimeOut} is below ${HEARTBEAT_MS_MIN}`
+      throw new Amqp10Error('amqp:invalid-field', text)
+    }
+    this.#channelMax = Math.min(open.channelMax ?? CHANNEL_MAX, CHANNEL_MAX)
     this.containerId = containerId
     this.identity.clientId = containerId
     this.virtualHost = hostname.startsWith('vhost:') ? hostname.slice('vhost:'.length) : '/'
     const tenant = this.services.tenantOf(this.virtualHost, this.access)
     const refusal = tenant === undefined ? undefined : this.identity.enterTenant(tenant)
     this.tenant = tenant ?? ''
-    this.frameBytesMax = Math.min(maxFrameSize, FRAME_BYTES_MAX)
+    this.frameBytesMax = maxFrameSize
     this.transport.agreed(idleTimeOut)
     const wantsSole = open.desiredCapabilities?.includes(SOLE) === true
     if (tenant === undefined) {
@@ -327,7 +330,7 @@ export class Endpoint implements FrameTaker {
       name: 'open',
       containerId: this.services.clusterName(),
       maxFrameSize: FRAME_BYTES_MAX,
-      channelMax: CHANNEL_MAX,
+      channelMax: this.#channelMax,
       idleTimeOut: IDLE_MS / 2,
       offeredCapabilities: CAPABILITIES,
       properties: new Map<string, Value>([

@@ -16,6 +16,7 @@ export type Condition =
   | 'amqp:precondition-failed'
   | 'amqp:resource-deleted'
   | 'amqp:illegal-state'
+  | 'amqp:frame-size-too-small'
   | 'amqp:connection:forced'
   | 'amqp:connection:framing-error'
   | 'amqp:session:window-violation'

@@ -9,6 +9,8 @@ export const CHANNEL_MAX = 255
 export const HANDLE_MAX = 1_023
 /** A client that says nothing for so long is gone, ms. */
 export const IDLE_MS = 60_000
+/** A client cannot ask to hear of us in less time, ms. */
+export const HEARTBEAT_MS_MIN = 100
 export const MESSAGE_BYTES_MAX = 16_777_216
 /** Messages of a connection whose last frame has not come take at most so much memory. */
 export const BEGUN_BYTES_MAX = 67_108_864

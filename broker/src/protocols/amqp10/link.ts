@@ -17,6 +17,8 @@ export abstract class Link {
   readonly name: string
   readonly handle: number
   protected readonly attach: CompositeOf<'attach'>
+  /** The largest message that the client takes. [AMQP 1.0 section 2.7.3] */
+  protected readonly messageBytesMax: number
   #state: 'attaching' | 'attached' | 'gone' = 'attaching'
   /** Frames that came before it was attached. */
   #early: (() => void)[] = []
@@ -32,6 +34,10 @@ export abstract class Link {
     this.attach = attach
     this.name = attach.linkName ?? ''
     this.handle = attach.handle ?? 0
+    const { maxMessageSize = 0 } = attach
+    // Many clients say the highest number that they have, and mean no limit.
+    const isLimited = maxMessageSize > 0 && maxMessageSize < 0x7fff_ffff
+    this.messageBytesMax = isLimited ? maxMessageSize : Number.POSITIVE_INFINITY
     this.sinceMs = session.endpoint.services.clock.wallMs()
   }
 
@@ -62,18 +68,21 @@ export abstract class Link {
     )
   }
 
-  #answer(told: Omit<CompositeOf<'attach'>, 'name'>): void {
+  #answer(told: Omit<CompositeOf<'attach'>, 'name'>): boolean {
     const { name: linkName, handle } = this
-    this.session.send({ name: 'attach', linkName, handle, role: !this.role, ...told })
+    return this.session.send({ name: 'attach', linkName, handle, role: !this.role, ...told })
   }
 
   #attached(told: Omit<CompositeOf<'attach'>, 'name'>): void {
-    if (this.#state === 'gone') {
+    if (!this.isGone && !this.#answer(told)) {
+      const text = 'the answer to the attach is larger than max-frame-size'
+      this.detach(new Amqp10Error('amqp:frame-size-too-small', text))
+    }
+    if (this.isGone) {
       this.#over({ isOrderly: true, isClosed: false })
       return
     }
     this.#state = 'attached'
-    this.#answer(told)
     this.begin()
     for (const run of this.#early.splice(0)) run()
   }
@@ -91,6 +100,13 @@ export abstract class Link {
   stolen(isOrderly: boolean): void {
     const text = `the link '${this.name}' is attached again`
     this.detach(new Amqp10Error('amqp:link:stolen', text), isOrderly)
+  }
+
+  /** Ends it at a message that the client does not take, once the messages before that one are sent. */
+  protected exceeded(bytes: number): void {
+    const text = `a message of ${bytes} bytes is larger than max-message-size ${this.messageBytesMax}`
+    const error = new Amqp10Error('amqp:link:message-size-exceeded', text)
+    this.session.afterDeliveries(() => this.detach(error))
   }
 
   /** Ends it with an error. */

@@ -10,7 +10,7 @@ import { QueueBrowser } from './browser.ts'
 import { tagOf } from './delivery-tags.ts'
 import { Amqp10Error } from './errors.ts'
 import { type End, Link } from './link.ts'
-import { deliveryOf } from './mapping.ts'
+import { deliveryOf, type Pieces } from './mapping.ts'
 import { annotatedOutcome, isAnnotating, outcomeOf } from './outcomes.ts'
 import { type Composite, type CompositeOf, SndSettleMode } from './packets.ts'
 import { keptMsOf, resumeDeliveries, unsettledOf } from './resume.ts'
@@ -18,6 +18,7 @@ import type { DeliveringLink } from './session.ts'
 import { endSource, endsUnused, type ResolvedSource, resolveSource } from './sources.ts'
 import { stealFromOthers } from './stealing.ts'
 
+const ACCEPTED: Composite = { name: 'accepted' }
 const RELEASED: Composite = { name: 'released' }
 const FAILED: Composite = { name: 'modified', deliveryFailed: true }
 const OPEN_TRIES_MAX = 10
@@ -29,6 +30,8 @@ export class SendingLink extends Link implements DeliveringLink {
   #resumed: Received[] = []
   /** Settled messages that were under way when the client took its credit back: the queue has them no more. */
   readonly #surplus: Received[] = []
+  /** A message that is larger than the client takes, and those behind it: they go back when the link ends. */
+  readonly #withheld: Received[] = []
   /** The time in which it may come for its deliveries, ms. */
   #keptMs = 0
   #consumer: QueueConsumer | undefined
@@ -49,6 +52,15 @@ export class SendingLink extends Link implements DeliveringLink {
   get defaultOutcome(): Composite {
     const { source } = this.attach
     return (source?.name === 'source' ? source.defaultOutcome : undefined) ?? FAILED
+  }
+
+  get #isLimited(): boolean {
+    return this.messageBytesMax !== Number.POSITIVE_INFINITY
+  }
+
+  /** The queue must keep a message that may be too large for the client, until the link has measured it. */
+  get #isSettledByQueue(): boolean {
+    return this.#isSettled && !this.#isLimited
   }
 
   protected async open(): Promise<Omit<CompositeOf<'attach'>, 'name'>> {
@@ -103,7 +115,7 @@ export class SendingLink extends Link implements DeliveringLink {
       queue,
       tenant,
       credit: 0,
-      settled: this.#isSettled,
+      settled: this.#isSettledByQueue,
       needsCredit: true,
       exclusive: false,
       priority: priorityIn(this.attach),
@@ -158,6 +170,7 @@ export class SendingLink extends Link implements DeliveringLink {
     for (const message of this.#resumed.splice(0, this.#credit)) this.#deliver(message, true)
     for (const message of this.#surplus.splice(0, this.#credit)) this.#deliver(message, false)
     this.#grant()
+    if (this.isGone) return
     if (drain) this.#drain()
     else if (echo) void this.#echo()
   }
@@ -233,7 +246,7 @@ export class SendingLink extends Link implements DeliveringLink {
     this.#given--
     if (this.#credit === 0) {
       // The client has taken its credit back.
-      if (this.#isSettled) this.#surplus.push(message)
+      if (this.#isSettledByQueue) this.#surplus.push(message)
       else this.#consumer?.settle([message], outcomeOf(RELEASED))
       return
     }
@@ -245,6 +258,12 @@ export class SendingLink extends Link implements DeliveringLink {
   #deliver(message: Received, resume: boolean): void {
     const { endpoint } = this.session
     const { services } = endpoint
+    const pieces = deliveryOf(message, {
+      nowMs: services.clock.wallMs(),
+      isAnnotated: this.#isAnnotated,
+      isStream: this.#resolved?.stream !== undefined,
+    })
+    if (this.#isLimited && !this.#admit(message, pieces)) return
     if (this.#credit > 0) this.#credit--
     this.#deliveryCount = (this.#deliveryCount + 1) >>> 0
     endpoint.messagesOut++
@@ -259,13 +278,22 @@ export class SendingLink extends Link implements DeliveringLink {
       resume,
       link: this,
       deliveryTag: tagOf(message),
-      pieces: deliveryOf(message, {
-        nowMs: services.clock.wallMs(),
-        isAnnotated: this.#isAnnotated,
-        isStream: this.#resolved?.stream !== undefined,
-      }),
+      pieces,
       delivery: this.#isSettled ? undefined : { id: 0, link: this, message },
     })
+  }
+
+  /** False: the message is not sent, since it or one before it is too large. */
+  #admit(message: Received, pieces: Pieces): boolean {
+    const bytes = pieces.reduce((sum, { length }) => sum + length, 0)
+    if (bytes <= this.messageBytesMax && this.#withheld.length === 0 && !this.isGone) {
+      if (this.#isSettled) this.#consumer?.settle([message], outcomeOf(ACCEPTED))
+      return true
+    }
+    if (!this.#isSettled) this.#unsettled--
+    if (this.isGone) this.#consumer?.settle([message], outcomeOf(RELEASED))
+    else if (this.#withheld.push(message) === 1) this.exceeded(bytes)
+    return false
   }
 
   settle(messages: readonly Received[], state: Composite, stored?: () => void): void {
@@ -287,6 +315,7 @@ export class SendingLink extends Link implements DeliveringLink {
 
   protected async ended({ isOrderly, isClosed }: End): Promise<void> {
     const consumer = this.#consumer
+    if (this.#withheld.length > 0) consumer?.settle(this.#withheld.splice(0), outcomeOf(RELEASED))
     const isKept = !isClosed && this.#keptMs > 0
     const left =
       isOrderly || this.isCutOff ? [...this.#takeUnsettled(), ...this.#resumed.splice(0)] : []

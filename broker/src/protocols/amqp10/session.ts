@@ -10,7 +10,7 @@ import type { Endpoint } from './endpoint.ts'
 import { Amqp10Error, asAmqp10Error } from './errors.ts'
 import { attachLink } from './handlers/attach.ts'
 import { settleFor } from './handlers/disposition.ts'
-import { HANDLE_MAX, WINDOW_FRAMES } from './limits.ts'
+import { FRAME_BYTES_MAX, HANDLE_MAX, WINDOW_FRAMES } from './limits.ts'
 import type { Link } from './link.ts'
 import type { Pieces } from './mapping.ts'
 import { type Composite, type CompositeOf, Role } from './packets.ts'
@@ -51,6 +51,8 @@ const ACCEPTED: Composite = { name: 'accepted' }
 export class Session {
   readonly channel: number
   readonly endpoint: Endpoint
+  /** Our handles are the client's, so the lower of both limits holds. */
+  readonly handleMax: number
   /** Ends of links by their handles, which are the client's own. */
   readonly links = new Map<number, Link>()
   readonly unsettled = new PagedMap<Delivery>()
@@ -80,6 +82,7 @@ export class Session {
   constructor(endpoint: Endpoint, channel: number, begin: CompositeOf<'begin'>) {
     this.endpoint = endpoint
     this.channel = channel
+    this.handleMax = Math.min(begin.handleMax ?? HANDLE_MAX, HANDLE_MAX)
     this.#frame.channel = channel
     this.#nextIncomingId = begin.nextOutgoingId ?? 0
     this.#remoteWindow = begin.incomingWindow ?? 0
@@ -89,7 +92,7 @@ export class Session {
       nextOutgoingId: 0,
       incomingWindow: WINDOW_FRAMES,
       outgoingWindow: 0xffff_ffff,
-      handleMax: HANDLE_MAX,
+      handleMax: this.handleMax,
     })
   }
 
@@ -97,8 +100,9 @@ export class Session {
     return this.#isEnded
   }
 
-  send(composite: Composite): void {
-    if (!this.#isEnded) this.endpoint.send(this.channel, composite)
+  /** False: it is larger than the client takes, and was not sent. */
+  send(composite: Composite): boolean {
+    return this.#isEnded || this.endpoint.send(this.channel, composite)
   }
 
   handle(composite: Composite, reader: ByteReader): void {
@@ -241,7 +245,7 @@ export class Session {
     frame.settled = outgoing.delivery === undefined
     frame.resume = outgoing.resume === true
     const headBytes = transferHeadBytes(outgoing.deliveryTag, frame.resume)
-    const most = frameBytesMax - headBytes
+    const most = Math.min(frameBytesMax, FRAME_BYTES_MAX) - headBytes
     let length = 0
     for (const piece of outgoing.pieces) length += piece.length
     if (length > most) outgoing.pieces = [Buffer.concat(outgoing.pieces)]

@@ -2,7 +2,7 @@
 import { addressOf } from '../addresses.ts'
 import { CoordinatingLink } from '../coordinating-link.ts'
 import { Amqp10Error } from '../errors.ts'
-import { HANDLE_MAX } from '../limits.ts'
+import { frameWithin } from '../frames.ts'
 import type { Link } from '../link.ts'
 import { MANAGEMENT, ManagementAnswers, ManagementRequests } from '../management/links.ts'
 import { type CompositeOf, Role } from '../packets.ts'
@@ -16,8 +16,13 @@ export function attachLink(session: Session, attach: CompositeOf<'attach'>): voi
   if (session.links.has(handle)) {
     throw new Amqp10Error('amqp:session:handle-in-use', `a link has the handle ${handle}`)
   }
-  if (handle > HANDLE_MAX) {
+  if (handle > session.handleMax) {
     throw new Amqp10Error('amqp:connection:framing-error', `the handle ${handle} is too high`)
+  }
+  // Even a refusal has to repeat the name.
+  const refusal = { name: 'attach', linkName, handle, role, initialDeliveryCount: 0 } as const
+  if (frameWithin(refusal, session.endpoint.frameBytesMax) === undefined) {
+    throw new Amqp10Error('amqp:frame-size-too-small', 'the name of the link fits no frame')
   }
   steal(session, linkName, role)
   const link = linkFor(session, attach)

@@ -53,6 +53,10 @@ export class ManagementAnswers extends Link {
     while (this.#credit > 0 && !this.isGone) {
       const message = this.#waiting.shift()
       if (message === undefined) return
+      if (message.length > this.messageBytesMax) {
+        this.exceeded(message.length)
+        return
+      }
       this.#credit--
       const deliveryTag = Buffer.alloc(4)
       deliveryTag.writeUInt32BE(this.#deliveryCount++)
