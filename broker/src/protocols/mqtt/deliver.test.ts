@@ -8,6 +8,7 @@ import { encode } from './codec/encode.ts'
 import { PacketReader, type PublishView } from './codec/packet-reader.ts'
 import { type DeliveryOptions, writeMessage } from './deliver.ts'
 import { PublishedMessage } from './mapping.ts'
+import { OutgoingAliases } from './outgoing-aliases.ts'
 import type { ProtocolVersion, PublishPacket } from './packets.ts'
 
 const NOW = 1_000_000
@@ -133,6 +134,29 @@ describe('writeMessage', () => {
     const expected = encode(packet({ properties: { subscriptionIdentifiers: [1, 300] } }), 5)
     const bytes = sent(published(packet(), 5), { version: 5, identifiers: [1, 300] })
     expect(bytes.toString('hex')).toBe(expected.toString('hex'))
+  })
+
+  test.each(['\u0001', '\n', '\u007f', '\u0085', '\uffff', '\u{1fffe}'])(
+    'a topic has U+FFFD for %j, which a client may refuse [MQTT 5.0 section 1.5.4]',
+    (odd) => {
+      for (const version of [4, 5] as const) {
+        const own = published(packet({ topic: `a/${odd}b${odd}` }), version)
+        const foreign = { ...ownCopy(own), protocol: 'amqp' }
+        const expected = encode(packet({ topic: 'a/\ufffdb\ufffd' }), version)
+        for (const message of [own, foreign]) expect(sent(message, { version })).toEqual(expected)
+        const aliased = sent(foreign, { version: 5, aliases: new OutgoingAliases(1) })
+        expect(aliased.includes('a/\ufffdb\ufffd')).toBe(true)
+      }
+    },
+  )
+
+  test.each([4, 5] as const)('version %i is sent no topic that it must refuse', (version) => {
+    const at = (address: string) =>
+      sent({ ...ownCopy(published(packet(), 4)), address }, { version })
+    expect(at('a/+/#')).toEqual(encode(packet({ topic: 'a/\ufffd/\ufffd' }), version))
+    expect(at('a'.repeat(65_535)).length).toBeGreaterThan(65_535)
+    expect(at('a'.repeat(65_536))).toHaveLength(0)
+    expect(at('\n'.repeat(30_000))).toHaveLength(0)
   })
 
   test('a packet larger than the client takes is not sent [MQTT-3.1.2-24]', () => {

@@ -8,6 +8,7 @@ import { varintBytes, writeVarint } from '../shared/byte-writer.ts'
 import type { Outbox } from '../shared/outbox.ts'
 import { publishFrame } from './codec/encode.ts'
 import { decodePublishProperties } from './codec/properties.ts'
+import { sendableName } from './codec/topic-names.ts'
 import { foreignProperties, type SharedHeaders } from './foreign-properties.ts'
 import {
   asBuffer,
@@ -42,7 +43,7 @@ const SUBSCRIPTION_IDENTIFIER = 0x0b
 const TOPIC_ALIAS = 0x23
 const TOPIC_ALIAS_BYTES = 3
 
-/** False: the packet is larger than the client takes, and nothing was queued. [MQTT-3.1.2-24] */
+/** False: the packet or its topic is larger than the client takes, and nothing was queued. [MQTT-3.1.2-24] */
 export function writeMessage(outbox: Outbox, message: Message, options: DeliveryOptions): boolean {
   const { qos, version, identifiers, aliases } = options
   const layout = version === 5 ? LAYOUT_5 : LAYOUT_3
@@ -64,6 +65,7 @@ export function writeMessage(outbox: Outbox, message: Message, options: Delivery
     else writeChanged(outbox, packet, { header, packetId: options.packetId })
     return true
   }
+  if (topicOf(message) === undefined) return false
   // The first time: most messages of inboxes go to one client.
   if (layout === LAYOUT_3 && fanned !== message) {
     fanned = message
@@ -79,6 +81,18 @@ export function writeMessage(outbox: Outbox, message: Message, options: Delivery
     copyFrame(outbox, frame, { header, packetId: options.packetId })
   }
   return true
+}
+
+let addressed = ''
+let addressedTopic: string | undefined = ''
+
+/** Undefined: its address is too long. The subscribers of a message share one look at it. */
+function topicOf({ address }: Message): string | undefined {
+  if (address !== addressed) {
+    addressed = address
+    addressedTopic = sendableName(unqualified(address))
+  }
+  return addressedTopic
 }
 
 /** The first subscriber that needs only another packet id gets the received bytes themselves; the others get copies. */
@@ -104,7 +118,7 @@ function headerOf({ duplicate, qos, retain }: DeliveryOptions): number {
 /** Before MQTT 5: into the outbox, without a frame of its own. */
 function writeAtOnce(outbox: Outbox, message: Message, options: DeliveryOptions): boolean {
   const { payload } = message
-  const address = unqualified(message.address)
+  const address = topicOf(message) ?? ''
   const { packetId, packetBytesMax } = options
   const topicBytes = utf8Bytes(address)
   const remaining = 2 + topicBytes + (packetId === 0 ? 0 : 2) + payload.byteLength
@@ -141,7 +155,8 @@ function writeAliased(
   options: DeliveryOptions & { readonly aliases: OutgoingAliases },
 ): boolean {
   const { aliases, packetBytesMax } = options
-  const address = unqualified(message.address)
+  const address = topicOf(message)
+  if (address === undefined) return false
   const known = aliases.get(address)
   const alias = known === 0 ? aliases.free : known
   const { bytes } = encode(message, { ...options, alias, topic: known === 0 ? address : '' })
@@ -205,14 +220,7 @@ function encode(
   message: Message,
   options: DeliveryOptions & { readonly topic?: string; readonly alias?: number },
 ): Encoded {
-  const {
-    version,
-    qos,
-    identifiers,
-    nowMs,
-    topic = unqualified(message.address),
-    alias = 0,
-  } = options
+  const { version, qos, identifiers, nowMs, topic = topicOf(message) ?? '', alias = 0 } = options
   const head = {
     topic,
     qos: qos,
