@@ -1,6 +1,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { MqttBench } from '../../testing/mqtt-bench.ts'
 import { eventually } from '../../testing/virtual-clock.ts'
+import { encodeProperties } from './codec/properties.ts'
 import { OUTGOING_ALIASES_MAX, RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM } from './limits.ts'
 import { ReasonCode } from './packets.ts'
 
@@ -13,6 +14,13 @@ afterEach(() => bench.reset())
 afterAll(() => bench.stop())
 
 const connected = (...args: Parameters<MqttBench['connected']>) => bench.connected(...args)
+
+test('a dead letter of a queue keeps its properties, but for its expiry', () => {
+  const properties = encodeProperties({ messageExpiryInterval: 1, contentType: 'a/b' })
+  const record = { timestamp: 0, key: null, value: null, headers: [] }
+  const told = bench.servers[0]?.mapping.withDeaths?.(properties, record) ?? properties
+  expect(told).toEqual(encodeProperties({ contentType: 'a/b' }))
+})
 
 describe('topic aliases towards a client', () => {
   test('are used within its maximum, first with the topic and then without [MQTT-3.1.2-26] [MQTT-3.3.2-8]', async () => {

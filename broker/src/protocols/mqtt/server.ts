@@ -29,7 +29,7 @@ import { Flapping } from './flapping.ts'
 import { propertiesOf, type SharedHeaders } from './foreign-properties.ts'
 import { WEB_SOCKET_MESSAGE_BYTES_MAX } from './limits.ts'
 import { MqttListeners, type MqttListenersOptions, type MqttPeer } from './listeners.ts'
-import { headersOf, SYSTEM_LEVEL, withHeaders } from './mapping.ts'
+import { headersOf, SYSTEM_LEVEL, withHeaders, withoutExpiry } from './mapping.ts'
 import { ReasonCode } from './packets.ts'
 import type { MqttPolicy, MqttRules } from './policy.ts'
 import type { MqttSession, SessionServices } from './session.ts'
@@ -83,7 +83,12 @@ const DETACH_WAIT_MS = 4_000
 export class MqttServer implements ProtocolServer {
   readonly departures = new Departures()
   readonly protocol = 'mqtt'
-  readonly mapping: MessageMapping = { headersOf, withHeaders, propertiesOf }
+  readonly mapping: MessageMapping = {
+    headersOf,
+    withHeaders,
+    propertiesOf,
+    withDeaths: withoutExpiry,
+  }
   readonly latencies = { publish: new Latencies(), delivery: new Latencies() }
   readonly #options: MqttServerOptions
   readonly #connections = new MqttConnections()
