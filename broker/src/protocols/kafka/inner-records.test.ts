@@ -59,7 +59,10 @@ test('a stored batch that cannot be read costs a reader no more than the offsets
   const batches = [gzipped(counted(MOST))]
   const read = async () => ({ batches }) as unknown as LogRead
   const offsets: number[] = []
-  for await (const records of recordsWithin({ read, stableOffset: MOST }, { first: 5, last: 6 })) {
+  const span = { first: 5, last: 6 }
+  for await (const records of recordsWithin({ read, stableOffset: MOST }, span, {
+    withBlanks: true,
+  })) {
     offsets.push(...records.map(({ offset }) => offset))
   }
   expect(offsets).toEqual([5, 6])

@@ -1,7 +1,6 @@
 // UTF-8 strings, topic names and topic filters of MQTT, checked in place (MQTT 5.0 sections 1.5.4,
 // 4.7 and 4.8.2). Nothing here allocates unless a string is asked for. Control characters and
-// non-characters are let through: the specification discourages them but leaves the choice. Topic names
-// lose them on their way out.
+// non-characters are let through: the specification discourages them but leaves the choice.
 
 import type { ByteReader } from '../../shared/byte-reader.ts'
 import { malformed, violation } from './mqtt-error.ts'

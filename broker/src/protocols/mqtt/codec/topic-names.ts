@@ -6,13 +6,7 @@ import { PLAIN_TOPIC_BYTE, requireTopicName, type SliceDecoder, scanText } from 
 const SLOTS = 4096
 const CACHED_BYTES_MAX = 256
 
-/** Clients must refuse wildcards in a topic name, and may refuse the others, as Mosquitto's do. [MQTT 5.0 section 1.5.4] */
-const REFUSED = /[+#\p{Control}\p{Noncharacter_Code_Point}]/gu
-const NAME_BYTES_MAX = 65_535
-/** 1 for the bytes of a name that every client takes without a second look. */
-const HARMLESS_BYTE = PLAIN_TOPIC_BYTE.slice().fill(0, 0, 0x20).fill(0, 0x7f)
-
-/** Harmless ASCII names by their hash. A collision only replaces a name. */
+/** Valid ASCII names by their hash. A collision only replaces a name. */
 const recent = new Array<string>(SLOTS).fill('')
 let last = ''
 
@@ -24,7 +18,7 @@ export function topicNameAt(bytes: Buffer, start: number, end: number): string {
   let hash = 0
   for (let index = start; index < end; index++) {
     const byte = bytes[index] as number
-    if (HARMLESS_BYTE[byte] === 0) {
+    if (PLAIN_TOPIC_BYTE[byte] === 0) {
       requireTopicName(scanText(bytes, index, end), '[MQTT-3.3.2-2]')
       return decoder.utf8Slice(start, end)
     }
@@ -38,22 +32,6 @@ export function topicNameAt(bytes: Buffer, start: number, end: number): string {
     recent[slot] = last
   }
   return last
-}
-
-/** The address as a topic name that no client refuses; undefined: it is too long for one. */
-export function sendableName(address: string): string | undefined {
-  // Nearly every message that is published here has the name that was read last.
-  if (address === last) return address
-  const name = isHarmless(address) ? address : address.replace(REFUSED, '\ufffd')
-  const fits = name.length * 3 <= NAME_BYTES_MAX || Buffer.byteLength(name) <= NAME_BYTES_MAX
-  return fits ? name : undefined
-}
-
-function isHarmless(address: string): boolean {
-  for (let index = 0; index < address.length; index++) {
-    if (HARMLESS_BYTE[address.charCodeAt(index)] !== 1) return false
-  }
-  return true
 }
 
 /** Compares from the end, where names differ most often. */
