@@ -137,13 +137,16 @@ describe('writeMessage', () => {
   })
 
   test.each(['\u0001', '\n', '\u007f', '\u0085', '\uffff', '\u{1fffe}'])(
-    'a topic has U+FFFD for %j, which a client may refuse [MQTT 5.0 section 1.5.4]',
+    'a topic from another protocol has U+FFFD for %j, which a client may refuse [MQTT 5.0 section 1.5.4]',
     (odd) => {
       for (const version of [4, 5] as const) {
         const own = published(packet({ topic: `a/${odd}b${odd}` }), version)
         const foreign = { ...ownCopy(own), protocol: 'amqp' }
         const expected = encode(packet({ topic: 'a/\ufffdb\ufffd' }), version)
-        for (const message of [own, foreign]) expect(sent(message, { version })).toEqual(expected)
+        expect(sent(foreign, { version })).toEqual(expected)
+        for (const message of [own, ownCopy(own)]) {
+          expect(sent(message, { version }).includes(`a/${odd}b${odd}`)).toBe(true)
+        }
         const aliased = sent(foreign, { version: 5, aliases: new OutgoingAliases(1) })
         expect(aliased.includes('a/\ufffdb\ufffd')).toBe(true)
       }
@@ -152,7 +155,7 @@ describe('writeMessage', () => {
 
   test.each([4, 5] as const)('version %i is sent no topic that it must refuse', (version) => {
     const at = (address: string) =>
-      sent({ ...ownCopy(published(packet(), 4)), address }, { version })
+      sent({ ...ownCopy(published(packet(), 4)), protocol: 'amqp', address }, { version })
     expect(at('a/+/#')).toEqual(encode(packet({ topic: 'a/\ufffd/\ufffd' }), version))
     expect(at('a'.repeat(65_535)).length).toBeGreaterThan(65_535)
     expect(at('a'.repeat(65_536))).toHaveLength(0)

@@ -8,8 +8,7 @@ import { varintBytes, writeVarint } from '../shared/byte-writer.ts'
 import type { Outbox } from '../shared/outbox.ts'
 import { publishFrame } from './codec/encode.ts'
 import { decodePublishProperties } from './codec/properties.ts'
-import { sendableName } from './codec/topic-names.ts'
-import { foreignProperties, type SharedHeaders } from './foreign-properties.ts'
+import { foreignProperties, foreignTopic, type SharedHeaders } from './foreign-properties.ts'
 import {
   asBuffer,
   LAYOUT_3,
@@ -83,16 +82,9 @@ export function writeMessage(outbox: Outbox, message: Message, options: Delivery
   return true
 }
 
-let addressed = ''
-let addressedTopic: string | undefined = ''
-
-/** Undefined: its address is too long. The subscribers of a message share one look at it. */
-function topicOf({ address }: Message): string | undefined {
-  if (address !== addressed) {
-    addressed = address
-    addressedTopic = sendableName(unqualified(address))
-  }
-  return addressedTopic
+/** Undefined: its address is too long. A topic that came by MQTT stays as it is. [MQTT-3.3.2-3] */
+function topicOf({ address, protocol }: Message): string | undefined {
+  return protocol === PROTOCOL ? unqualified(address) : foreignTopic(unqualified(address))
 }
 
 /** The first subscriber that needs only another packet id gets the received bytes themselves; the others get copies. */

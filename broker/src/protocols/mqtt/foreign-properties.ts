@@ -17,6 +17,15 @@ const EXPIRY_SECONDS_MAX = 0xffff_ffff
 /** Receivers may take these for a malformed packet, and Mosquitto's clients do. [MQTT 5.0 section 1.5.4] */
 const DISALLOWED = /[\p{Control}\p{Noncharacter_Code_Point}]/u
 
+const NOT_IN_TOPIC = new RegExp(`[+#]|${DISALLOWED.source}`, 'gu')
+
+/** The address as a topic name that no client refuses; undefined: it is too long for one. */
+export function foreignTopic(address: string): string | undefined {
+  const name = address.replace(NOT_IN_TOPIC, '\ufffd')
+  const fits = name.length * 3 <= TEXT_BYTES_MAX || Buffer.byteLength(name) <= TEXT_BYTES_MAX
+  return fits ? name : undefined
+}
+
 /** Properties as a client is sent them now. `nowMs`: wall clock. */
 export function foreignProperties(
   message: Message,

@@ -7,7 +7,6 @@ import type { Will as CoreWill } from '../../core/sessions/session.ts'
 import { unqualified } from '../../core/tenants.ts'
 import type { PublishView } from './codec/packet-reader.ts'
 import { decodePublishProperties, encodeProperties } from './codec/properties.ts'
-import { sendableName } from './codec/topic-names.ts'
 import type { Properties, SubscriptionRequest, Will } from './packets.ts'
 
 export const PROTOCOL = 'mqtt'
@@ -39,7 +38,7 @@ export class PublishedMessage implements Message, Packet {
   /** Position of the packet id, when the QoS is above 0. */
   readonly packetIdAt: number
   readonly layout: number
-  /** The packet names its topic, no other is meant, and no client refuses it. */
+  /** The packet names its topic, and no other is meant. */
   readonly isVerbatim: boolean
   readonly #aliasStart: number
   readonly propertiesStart: number
@@ -63,8 +62,7 @@ export class PublishedMessage implements Message, Packet {
     this.packetIdAt = view.topicEnd
     this.layout = context.layout5 ? LAYOUT_5 : LAYOUT_3
     const isNamed = view.topicAlias === 0 && view.topicEnd > view.topicStart
-    this.isVerbatim =
-      isNamed && context.isRenamed !== true && sendableName(view.topic) === view.topic
+    this.isVerbatim = isNamed && context.isRenamed !== true
     this.#aliasStart = view.topicAliasStart
     this.propertiesStart = view.propertiesStart
     this.propertiesEnd = view.propertiesEnd
