@@ -19,11 +19,16 @@ const DISALLOWED = /[\p{Control}\p{Noncharacter_Code_Point}]/u
 
 const NOT_IN_TOPIC = new RegExp(`[+#]|${DISALLOWED.source}`, 'gu')
 
+/** All subscribers of a message ask for the same address, one after the other. */
+let last: { readonly address: string; readonly topic: string | undefined } | undefined
+
 /** The address as a topic name that no client refuses; undefined: it is too long for one. */
 export function foreignTopic(address: string): string | undefined {
+  if (last?.address === address) return last.topic
   const name = address.replace(NOT_IN_TOPIC, '\ufffd')
   const fits = name.length * 3 <= TEXT_BYTES_MAX || Buffer.byteLength(name) <= TEXT_BYTES_MAX
-  return fits ? name : undefined
+  last = { address, topic: fits ? name : undefined }
+  return last.topic
 }
 
 /** Properties as a client is sent them now. `nowMs`: wall clock. */

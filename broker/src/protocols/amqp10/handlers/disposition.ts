@@ -61,7 +61,7 @@ export function settleFor(session: Session, disposition: CompositeOf<'dispositio
 
 function groupedByLink(deliveries: readonly Delivery[]): [DeliveringLink, Received[]][] {
   const only = deliveries.length === 1 ? deliveries[0] : undefined
-  // JMS settles each message by itself, and a map would cost more than all the rest.
+  // JMS settles each message by itself, which needs no map.
   if (only !== undefined) return [[only.link, [only.message]]]
   const byLink = new Map<DeliveringLink, Received[]>()
   for (const { link, message } of deliveries) {
