@@ -1,4 +1,4 @@
-// A process that serves imports this first: V8's flags for the whole of its life.
+// A process that serves imports this first: V8's flags from its start on.
 import { createRequire } from 'node:module'
 import { availableParallelism } from 'node:os'
 import { setFlagsFromString } from 'node:v8'
@@ -16,4 +16,6 @@ if (availableParallelism() === 1) {
   setFlagsFromString('--no-concurrent-marking')
   setFlagsFromString('--no-parallel-scavenge')
 }
-await import('./garbage-collection.js')
+// garbage-collection.js explains these, and takes over when the node has started.
+setFlagsFromString('--no-allocation-site-pretenuring')
+setFlagsFromString('--heap-growing-percent=300')

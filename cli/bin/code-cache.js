@@ -1,4 +1,4 @@
-// Runs the bundle with V8's code cache: a command takes a third less time when it does not compile what an earlier one has.
+// Runs the bundle with V8's code cache: a process starts sooner when it does not compile what an earlier one has.
 // Node's own cache begins with version 22, and holds no function that is compiled only when it is called.
 import { accessSync, constants, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -10,9 +10,10 @@ const NAMED_BY_CONTENT = /-[\w-]{8}\.cjs$/
 
 /**
  * Runs the CommonJS file `entry` and the files beside it that it requires. Their caches lie beside them too, so that only who may
- * change the program can change those. The returned function writes the missing ones; V8's flags must be as at the start.
+ * change the program can change those. Each `kind` of process has its own, since it calls other functions under other flags.
+ * The returned function makes the missing ones, while V8's flags are still as at the start, and returns one that writes them.
  */
-export function runCached(entry) {
+export function runCached(entry, kind) {
   const folder = dirname(entry)
   const requireOther = createRequire(entry)
   const modules = new Map()
@@ -21,7 +22,9 @@ export function runCached(entry) {
   const load = (file) => {
     const module = { exports: {} }
     modules.set(file, module)
-    const cache = NAMED_BY_CONTENT.test(file) ? `${file}.${process.version}.cache` : undefined
+    const cache = NAMED_BY_CONTENT.test(file)
+      ? `${file}.${process.version}.${kind}.cache`
+      : undefined
     const cachedData = cache && attempt(() => readFileSync(cache))
     const source = `(function (exports, require, module, __filename, __dirname) {${readFileSync(file, 'utf8')}\n})`
     const script = new Script(source, { filename: file, cachedData })
@@ -43,11 +46,16 @@ export function runCached(entry) {
   }
 
   load(entry)
-  return () =>
-    attempt(() => {
+  return () => {
+    const made = attempt(() => {
       accessSync(folder, constants.W_OK)
-      for (const [cache, script] of missing) write(cache, script.createCachedData())
+      return Array.from(missing, ([cache, script]) => [cache, script.createCachedData()])
     })
+    missing.clear()
+    return () => {
+      for (const [cache, bytes] of made ?? []) attempt(() => write(cache, bytes))
+    }
+  }
 }
 
 /** The file appears whole or not at all, even after a power cut: V8 runs a cache without a checksum. */
@@ -61,7 +69,7 @@ function write(file, bytes) {
   }
 }
 
-/** A command works without its cache, whatever is wrong with that. */
+/** A process works without its cache, whatever is wrong with that. */
 function attempt(work) {
   try {
     return work()

@@ -13,6 +13,8 @@ const bundled = join(root, 'cli/bundle/main.cjs')
 const WORKSPACES = [
   ...['proto', 'raft', 'storage-adapters', 'placement', 'console', 'broker', 'chaos', 'cli'],
 ]
+/** A node has loaded its parts by then. From then on V8's flags follow its heap, and no cache fits them. */
+const STARTED_MS = 4_000
 
 if (needsBuild()) await build()
 await (process.argv[3] === 'start' ? serve() : runCommand())
@@ -21,21 +23,29 @@ async function serve() {
   await import('./before-serving.js')
   // Node 22 and newer keep what they have compiled.
   module.enableCompileCache?.()
-  if (isFresh()) module.createRequire(import.meta.url)(bundled)
+  let makeCaches
+  setTimeout(() => {
+    const writeCaches = makeCaches?.()
+    // Clients would wait for these files, so they are written at the end.
+    process.on('exit', (code) => code === 0 && writeCaches?.())
+    void import('./garbage-collection.js')
+  }, STARTED_MS).unref()
+  // The word comes from the command line, and becomes part of a file's name.
+  if (isFresh()) makeCaches = runCached(bundled, process.argv[2].replaceAll(/\W/g, ''))
   else await import(compiled)
 }
 
 async function runCommand() {
-  let writeCache
+  let makeCaches
   // V8's flags slow the start down, so a command gets them only when it has run for a while.
   setTimeout(() => {
-    writeCache = undefined
+    makeCaches = undefined
     void import('./garbage-collection.js')
   }, 1000).unref()
-  if (isFresh()) writeCache = runCached(bundled)
+  if (isFresh()) makeCaches = runCached(bundled, 'command')
   else await import(compiled)
   // A command that failed may have compiled little of what the next one needs.
-  process.on('exit', (code) => code === 0 && writeCache?.())
+  process.on('exit', (code) => code === 0 && makeCaches?.()())
 }
 
 function needsBuild() {

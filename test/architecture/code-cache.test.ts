@@ -9,11 +9,11 @@ const PART = 'part-12345678.cjs'
 let folder: string
 
 const write = (name: string, text: string): void => writeFileSync(join(folder, name), text)
-const cache = (): string => join(folder, `${PART}.${process.version}.cache`)
+const cache = (): string => join(folder, `${PART}.${process.version}.command.cache`)
 
-function run(): string {
-  const program = `(await import('${LOADER}')).runCached(process.argv[1])()`
-  const args = ['--input-type=module', '--eval', program, join(folder, 'main.cjs')]
+function run(kind = 'command', ...flags: string[]): string {
+  const program = `(await import('${LOADER}')).runCached(process.argv[1], '${kind}')()()`
+  const args = [...flags, '--input-type=module', '--eval', program, join(folder, 'main.cjs')]
   return execFileSync(process.execPath, args, { encoding: 'utf8' }).trim()
 }
 
@@ -29,6 +29,13 @@ test('the second run takes the cache of the first, and does not write it again',
   const { ino } = statSync(cache())
   expect(run()).toBe('a one')
   expect(statSync(cache()).ino).toBe(ino)
+})
+
+test('a node, which has other flags, leaves the cache of commands alone', () => {
+  const { ino } = statSync(cache())
+  expect(run('broker', '--no-allocation-site-pretenuring')).toBe('a one')
+  expect(statSync(cache()).ino).toBe(ino)
+  expect(readdirSync(folder)).toHaveLength(4)
 })
 
 test('a new entry of the same length runs, not the old one', () => {

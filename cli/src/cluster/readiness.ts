@@ -33,9 +33,22 @@ const probeMs = 500
 /** Resolves with what was not ready when the time was over; empty: all is. */
 export async function waitUntilReady(
   target: Readiness,
-  options: WaitOptions,
+  whole: WaitOptions,
 ): Promise<readonly Missing[]> {
   const { host, brokers, members } = target
+  const end = performance.now() + whole.timeoutMs
+  // Listeners open last. Every other look costs a TLS handshake, which nodes that are starting have no time for.
+  const silent = await Promise.all(
+    brokers.map(({ name, ports, args }) =>
+      until(whole, async () =>
+        ports['mqtt'] === undefined ||
+        (await mqttAnswers(host, ports['mqtt'], { greeting: greetingFor(args) }))
+          ? []
+          : [{ what: `${name} does not answer at its MQTT port`, node: name }],
+      ),
+    ),
+  )
+  const options = { ...whole, timeoutMs: end - performance.now() }
   const results = await Promise.all([
     ...target.storage.map((address) =>
       until(options, async () =>
@@ -61,16 +74,8 @@ export async function waitUntilReady(
           : [],
       ),
     ),
-    ...brokers.map(({ name, ports, args }) =>
-      until(options, async () =>
-        ports['mqtt'] === undefined ||
-        (await mqttAnswers(host, ports['mqtt'], { greeting: greetingFor(args) }))
-          ? []
-          : [{ what: `${name} does not answer at its MQTT port`, node: name }],
-      ),
-    ),
   ])
-  return firstOfEach(results.flat())
+  return firstOfEach([...results, ...silent].flat())
 }
 
 /** A node that is not registered does not answer either: one of the two is enough to say. */
@@ -112,8 +117,14 @@ export async function waitUntilShardsOpen(
   addresses: readonly string[],
   options: WaitOptions,
 ): Promise<boolean> {
+  let asked = addresses
   const missing = await until(options, async () => {
-    const shards = (await leaderStatus(addresses))?.metadata?.shards ?? []
+    const leader = await leaderStatus(asked)
+    asked =
+      leader !== undefined && addresses.includes(leader.leaderAddress)
+        ? [leader.leaderAddress]
+        : addresses
+    const shards = leader?.metadata?.shards ?? []
     const isOpen = shards.length > 0 && shards.every(({ opened }) => opened)
     return isOpen ? [] : [{ what: 'shards are not open', node: undefined }]
   })
