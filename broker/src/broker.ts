@@ -585,6 +585,7 @@ function logResourcesOf(
     tails: new TailCache(storage.isInThisProcess === true ? 0 : TAIL_CACHE_BYTES),
     budget: new TaskBudget({ clock: systemClock, bytesPerSecond: TASK_BYTES_PER_SECOND }),
     policyOf: (name) => topics.policyOf(name),
+    revision: () => topics.revision,
     retentionOf: (name) => retentionOf(name, topics, queues),
     isDeleted: (name) => topics.isDeleted(name),
     recordOf: (message) => recordInTopic(message, mappings),

@@ -35,6 +35,8 @@ export class LogBench {
   level = 0
   policyOf = (log: string): LogPolicy | undefined =>
     log.startsWith('topic/') ? this.policy : undefined
+  /** Undefined: policies may change at any time. */
+  revision: number | undefined
   isMember = (): boolean => true
   #epoch = 0
   #shard: LogShard | undefined
@@ -71,6 +73,7 @@ export class LogBench {
       tails: new TailCache(1 << 20),
       budget: new TaskBudget({ clock: this.clock, bytesPerSecond: 1 << 24 }),
       policyOf: (log) => this.policyOf(log),
+      revision: () => this.revision,
       isDeleted: (log) => this.deleted.has(log),
       recordOf: toKeyedRecord,
       pressure: new StoragePressure({ clock: this.clock, level: () => this.level }),

@@ -2,6 +2,7 @@
  * Records to and from a Kafka record batch, format 2. Encoding takes one buffer and two passes; decoding
  * gives views of the batch, never copies. Compression is left to the dialect that needs it.
  */
+import { writeCount } from '../big-endian.ts'
 import { crc32c } from './crc32c.ts'
 import {
   attributes,
@@ -367,15 +368,18 @@ function writeHeader(
   options: EncodeOptions,
   records: { count: number; span: number; earliest: number; latest: number },
 ): void {
-  batch.writeBigInt64BE(BigInt(options.baseOffset), batchFieldAt.baseOffset)
+  if (!Number.isInteger(records.earliest) || !Number.isInteger(records.latest)) {
+    throw new RangeError('Timestamps are whole numbers')
+  }
+  writeCount(batch, batchFieldAt.baseOffset, options.baseOffset)
   batch.writeInt32BE(batch.length - 12, batchFieldAt.batchLength)
   batch.writeInt32BE(options.leaderEpoch, batchFieldAt.leaderEpoch)
   batch[batchFieldAt.magic] = 2
   batch.writeInt16BE(options.attributes ?? 0, batchFieldAt.attributes)
   batch.writeInt32BE(records.span - 1, batchFieldAt.lastOffsetDelta)
-  batch.writeBigInt64BE(BigInt(records.earliest), batchFieldAt.baseTimestamp)
-  batch.writeBigInt64BE(BigInt(records.latest), batchFieldAt.maxTimestamp)
-  batch.writeBigInt64BE(BigInt(options.producerId ?? -1), batchFieldAt.producerId)
+  writeCount(batch, batchFieldAt.baseTimestamp, records.earliest)
+  writeCount(batch, batchFieldAt.maxTimestamp, records.latest)
+  writeCount(batch, batchFieldAt.producerId, options.producerId ?? -1)
   batch.writeInt16BE(options.producerEpoch ?? -1, batchFieldAt.producerEpoch)
   batch.writeInt32BE(options.baseSequence ?? -1, batchFieldAt.baseSequence)
   batch.writeInt32BE(records.count, batchFieldAt.recordCount)

@@ -21,5 +21,8 @@ export const SWEPT_KEY_BYTES = 64
 /** Time between two looks at the logs of a shard, ms. */
 export const TASK_INTERVAL_MS = 5_000
 
+/** A shard looks at so many logs before clients have a turn. All shards look at the same time. */
+export const LOGS_IN_A_TURN = 4
+
 /** Producers that were silent for so long are forgotten, ms: Kafka's default. */
 export const PRODUCER_SILENCE_MS = 86_400_000

@@ -13,7 +13,7 @@ import type { CommitOutcome, ShardWriter } from '../shard-writer.ts'
 import type { StoragePressure } from '../storage-pressure.ts'
 import { compact, wantsCompaction } from './compactor.ts'
 import { keysOfLog } from './log-keys.ts'
-import { PRODUCER_SILENCE_MS, TASK_INTERVAL_MS } from './log-limits.ts'
+import { LOGS_IN_A_TURN, PRODUCER_SILENCE_MS, TASK_INTERVAL_MS } from './log-limits.ts'
 import type { LogPolicy } from './log-policy.ts'
 import { type LogReport, PartitionLog } from './partition-log.ts'
 import type { PassedOver } from './passed-over.ts'
@@ -30,6 +30,8 @@ export interface LogResources {
   readonly budget: TaskBudget
   /** Undefined: the name is of no log that is kept by a policy. */
   readonly policyOf: (log: string) => LogPolicy | undefined
+  /** Changes whenever `policyOf` may answer otherwise. Without one it is asked every time. */
+  readonly revision?: () => number | undefined
   /** The policy that retention goes by, where that may be a stricter one. */
   readonly retentionOf?: (log: string) => LogPolicy | undefined
   /** Turns a message that was published to an address into the log's record. */
@@ -145,12 +147,20 @@ export class LogShard {
   }
 
   async #load(name: string): Promise<PartitionLog> {
-    const { writer, storage, clock, tails, pressure, policyOf, isMember } = this.#options
+    const { writer, storage, clock, tails, pressure, policyOf, revision, isMember } = this.#options
     const { sweeper } = writer
     if (sweeper.isDropped(name) || sweeper.isDeleted(keysOfLog(name).from)) {
       throw new StorageError('UNAVAILABLE', `log ${name} is being removed`)
     }
-    let policy = policyOf(name)
+    // Each append asks several times, and the way from a name to its policy is long.
+    let known = { revision: revision?.(), policy: policyOf(name) }
+    let last = known.policy ?? KEEP_ALL
+    const policyNow = (): LogPolicy | undefined => {
+      const now = revision?.()
+      if (now === undefined || now !== known.revision)
+        known = { revision: now, policy: policyOf(name) }
+      return known.policy
+    }
     const log = new PartitionLog({
       name,
       writer,
@@ -159,11 +169,11 @@ export class LogShard {
       tail: tails.newTail(),
       readAhead: this.#options.readAhead,
       policy: () => {
-        policy = policyOf(name) ?? policy
-        return policy ?? KEEP_ALL
+        last = policyNow() ?? last
+        return last
       },
       pressure,
-      isServed: () => isMember() && policyOf(name) !== undefined,
+      isServed: () => isMember() && policyNow() !== undefined,
       appended: (log, offset) => this.onAppended?.(log, offset),
       onPassedOver: this.#options.onPassedOver,
     })
@@ -183,7 +193,9 @@ export class LogShard {
   async #work(): Promise<void> {
     if (this.#working) return
     this.#working = true
-    for (const name of this.#options.writer.logNames()) {
+    const { writer, clock } = this.#options
+    for (const [at, name] of writer.logNames().entries()) {
+      if (at > 0 && at % LOGS_IN_A_TURN === 0) await new Promise<void>((go) => clock.defer(go))
       if (this.#stopped) break
       const deleted = this.#options.isDeleted(name)
       if (!deleted && this.#options.policyOf(name) === undefined) continue
