@@ -32,9 +32,10 @@ export class RocketMqClient {
   /** Everything that the broker has sent. */
   readonly received: RemotingCommand[] = []
   readonly #frames = new Frames(1 << 24)
-  #opaque = 0
+  readonly #requests: { count: number }
 
-  constructor() {
+  constructor(requests = { count: 0 }) {
+    this.#requests = requests
     this.stream = new MemoryStream((bytes) => {
       for (const frame of this.#frames.take(bytes)) this.received.push(decodeCommand(frame))
     })
@@ -42,7 +43,7 @@ export class RocketMqClient {
 
   /** Sends a request and waits for nothing; returns its number. */
   send(code: number, fields: Fields, body: Buffer | object = Buffer.alloc(0)): number {
-    const opaque = ++this.#opaque
+    const opaque = ++this.#requests.count
     const bytes = Buffer.isBuffer(body) ? body : Buffer.from(JSON.stringify(body))
     const rest = { flag: 0, version: 407, remark: '', isBinary: false }
     this.stream.receive(encodeCommand({ code, opaque, fields, body: bytes, ...rest }))
@@ -62,6 +63,7 @@ export class RocketMqClient {
 }
 
 export class RocketMqBench {
+  readonly #requests = { count: 0 }
   readonly logs = new LogBench()
   readonly topics = new Topics(() => undefined)
   readonly logged: object[] = []
@@ -117,8 +119,9 @@ export class RocketMqBench {
   }
 
   /** By another port a client seems to be at another broker. */
-  async connect(port = 10_911): Promise<RocketMqClient> {
-    const client = new RocketMqClient()
+  /** `requests`: a program numbers those of all its connections in one row. */
+  async connect(port = 10_911, requests = this.#requests): Promise<RocketMqClient> {
+    const client = new RocketMqClient(requests)
     const { clock } = this.logs
     const log = (fields: object): void => void this.logged.push(fields)
     const connection = new RocketMqConnection({

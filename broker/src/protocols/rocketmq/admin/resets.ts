@@ -12,10 +12,10 @@ export interface JoinedReset {
 }
 
 export async function joinReset(
-  { services, host }: Call,
+  { services, host, command }: Call,
   { group, wish }: { readonly group: string; readonly wish: string },
 ): Promise<JoinedReset> {
-  const reset = { group, wish, broker: host.toString('hex') }
+  const reset = { group, wish, broker: host.toString('hex'), request: command.opaque }
   // Brokers of the version before do not know these calls; then every broker resets.
   const ask = <N extends keyof ResetCalls>(name: N) =>
     services.calls

@@ -12,6 +12,8 @@ interface Reset {
   readonly wish: string
   /** The broker that was told. One that is told twice is told by another command. */
   readonly broker: string
+  /** A tool numbers its requests to all brokers in one row, so no higher number means another run. Older brokers do not say. */
+  readonly request?: number
 }
 
 export interface ResetCalls {
@@ -23,22 +25,35 @@ const KNOWN_MS = 5_000
 
 export class Resets implements Pick<Answering, keyof ResetCalls> {
   readonly #clock: Clock
-  readonly #last = new Map<string, { readonly wish: string; readonly brokers: Set<string> }>()
+  readonly #last = new Map<
+    string,
+    { readonly wish: string; readonly request: number; readonly brokers: Set<string> }
+  >()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  readonly joinReset: Answering['joinReset'] = async ({ group, wish, broker }) => {
+  readonly joinReset: Answering['joinReset'] = async ({
+    group,
+    wish,
+    broker,
+    request = Infinity,
+  }) => {
     const last = this.#last.get(group)
-    const isDone = last?.wish === wish && !last.brokers.has(broker)
+    const isDone = last?.wish === wish && !last.brokers.has(broker) && request > last.request
     if (isDone) last.brokers.add(broker)
     else this.#last.delete(group)
     return { isDone }
   }
 
-  readonly noteReset: Answering['noteReset'] = async ({ group, wish, broker }) => {
-    const last = { wish, brokers: new Set([broker]) }
+  readonly noteReset: Answering['noteReset'] = async ({
+    group,
+    wish,
+    broker,
+    request = -Infinity,
+  }) => {
+    const last = { wish, request, brokers: new Set([broker]) }
     this.#last.set(group, last)
     this.#clock.after(KNOWN_MS, () => {
       if (this.#last.get(group) === last) this.#last.delete(group)
