@@ -126,3 +126,21 @@ test.each([0, 1])(
     expect([kept, await end()]).toEqual([[['half', 'orders']], '0'])
   },
 )
+
+test('producers are asked about others while one that was given up waits for its topic', async () => {
+  const { bench, ask } = await prepared()
+  const { logs, services } = bench
+  const create = vi.spyOn(services.topics, 'create').mockReturnValue(new Promise(() => undefined))
+  services.halves.start()
+  for (let check = 0; check < 18; check++) await logs.clock.advance(32_000)
+  expect(create).toHaveBeenCalledOnce()
+  const producer = await bench.connect()
+  const heartbeat = { clientID: 'p1', producerDataSet: [{ groupName: 'p' }] }
+  await bench.ask(producer, REQUEST.heartBeat, {}, heartbeat)
+  const properties = joinProperties([[PROPERTY.producerGroup, 'p']])
+  const sysFlag = String(SYS_FLAG.prepared)
+  await ask(REQUEST.sendMessage, { topic: 'orders', queueId: '0', sysFlag, properties })
+  await logs.clock.advance(10_000)
+  services.halves.stop()
+  expect(producer.received.filter(({ code }) => code === REQUEST.checkTransaction)).toHaveLength(1)
+})

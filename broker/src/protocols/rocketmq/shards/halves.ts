@@ -85,6 +85,7 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
   readonly #shards = new WeakMap<OwnedShard, Promise<Waiting>>()
   #timer: Timer | undefined
   #isStopped = false
+  #givingUp: Promise<void> | undefined
   #newest = 0
 
   constructor(options: HalvesOptions) {
@@ -93,7 +94,11 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
 
   start(): void {
     this.#timer = this.#options.clock.after(LOOK_MS, () => {
-      void this.#look().finally(() => this.#isStopped || this.start())
+      // Giving up waits for another topic and its owner, which checks must not.
+      this.#givingUp ??= this.#look((at) => this.#giveUpAt(at)).finally(() => {
+        this.#givingUp = undefined
+      })
+      void this.#look((at) => this.#checkAt(at)).finally(() => this.#isStopped || this.start())
     })
   }
 
@@ -164,27 +169,24 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
     at.put(keyOf(id), undefined)
   }
 
-  async #look(): Promise<void> {
+  async #look(lookAt: (at: OwnedShard) => Promise<void>): Promise<void> {
     for (const at of this.#options.allOwned()) {
       if (this.#isStopped) return
       // A shard that cannot be read now is looked at again.
-      await this.#lookAt(at).catch(() => undefined)
+      await lookAt(at).catch(() => undefined)
     }
   }
 
-  async #lookAt(at: OwnedShard): Promise<void> {
+  async #checkAt(at: OwnedShard): Promise<void> {
     const waiting = await this.#open(at)
     const nowMs = this.#options.clock.wallMs()
     for (const [id, { checks, checkAtMs }] of [...waiting]) {
-      if (checkAtMs > nowMs) continue
+      if (checkAtMs > nowMs || checks >= CHECKS_MAX) continue
       const stored = await at.get(keyOf(id))
       // It was decided meanwhile, and would be committed twice if it were written again.
       if (!waiting.has(id)) continue
-      if (stored === undefined || checks >= CHECKS_MAX) {
+      if (stored === undefined) {
         waiting.delete(id)
-        const isGone = stored === undefined || (await this.#giveUp(stored))
-        if (isGone) at.put(keyOf(id), undefined)
-        else waiting.set(id, { checks, checkAtMs: nowMs + CHECK_MS })
         continue
       }
       const { values, bytes } = decodeEnvelope<StoredHalf>(stored)
@@ -198,6 +200,24 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
       const content = contentOf(values.content, bytes)
       const { shard } = at
       this.#options.check({ group, topic, partition, shard, id, checks: checks + 1, content })
+    }
+  }
+
+  async #giveUpAt(at: OwnedShard): Promise<void> {
+    const { clock } = this.#options
+    const waiting = await this.#open(at)
+    for (const [id, plan] of waiting) {
+      if (plan.checks < CHECKS_MAX || plan.checkAtMs > clock.wallMs()) continue
+      const stored = await at.get(keyOf(id))
+      // A producer has answered meanwhile.
+      if (waiting.get(id) !== plan) continue
+      waiting.delete(id)
+      if (stored === undefined || (await this.#giveUp(stored))) at.put(keyOf(id), undefined)
+      else {
+        waiting.set(id, { ...plan, checkAtMs: clock.wallMs() + CHECK_MS })
+        // The others would fail in the same way.
+        return
+      }
     }
   }
 
