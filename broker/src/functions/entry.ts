@@ -1,7 +1,7 @@
 /** A message that a queue has looked at and that is not done yet. What was not looked at costs no memory. */
 import type { NewRecord } from '@robust/storage-adapters'
 import { HEADER, headerOf, withHeaders } from '../core/queues/headers.ts'
-import type { Lease } from '../core/queues/receipt.ts'
+import { BESIDE_LOG, type Lease } from '../core/queues/receipt.ts'
 
 export type EntryState =
   /** It may be given to a consumer. */
@@ -15,9 +15,6 @@ export type EntryState =
   | 'leaving'
 
 export type LeavingReason = 'deliveries' | 'expired' | 'rejected' | 'overflow' | 'redrive'
-
-/** Offsets from here on belong to messages that came into no log. */
-export const BESIDE_LOG = 2 ** 44
 
 /**
  * A class, not a literal: once a number of a literal outgrows 31 bits, as times do, V8's optimized code may go on making objects

@@ -19,9 +19,10 @@ import {
 } from '@robust/storage-adapters'
 import { DueHeap } from '../core/due-heap.ts'
 import { bodyBytesOf } from '../core/queues/headers.ts'
+import { BESIDE_LOG } from '../core/queues/receipt.ts'
 import type { ShardWriter } from '../core/shard-writer.ts'
 import { SortedList } from '../core/sorted-list.ts'
-import { BESIDE_LOG, compareTurns, Entry, encodeEntry } from './entry.ts'
+import { compareTurns, Entry, encodeEntry } from './entry.ts'
 import type { QueueKeys } from './queue-keys.ts'
 import { RecordCache } from './record-cache.ts'
 

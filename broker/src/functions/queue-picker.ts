@@ -4,7 +4,8 @@
  */
 import type { NewRecord } from '@robust/storage-adapters'
 import type { Clock } from '../core/ports/clock.ts'
-import { BESIDE_LOG, type Entry } from './entry.ts'
+import { BESIDE_LOG } from '../core/queues/receipt.ts'
+import type { Entry } from './entry.ts'
 import { endOf, expiresAtMs, isExpired } from './expiry.ts'
 import type { PriorityLog } from './priority-log.ts'
 import type { QueueStore } from './queue-store.ts'

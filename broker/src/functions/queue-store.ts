@@ -10,20 +10,14 @@ import type { Clock } from '../core/ports/clock.ts'
 import { bodyBytesOf, HEADER, recordBytes, textHeader } from '../core/queues/headers.ts'
 import type { QueuePolicy } from '../core/queues/queue-policy.ts'
 import type { Lease, ReceiptHandle } from '../core/queues/receipt.ts'
+import { BESIDE_LOG } from '../core/queues/receipt.ts'
 import { Repeats, type StoredRepeats } from '../core/queues/repeats.ts'
 import type { CommitOutcome, ShardWriter } from '../core/shard-writer.ts'
 import { decodeJson, encodeJson, rangeOf, scanAll } from '../core/stored.ts'
 import { Deduplication } from './deduplication.ts'
 import { Delay } from './delay.ts'
 import { AHEAD_MS_MAX } from './due-time.ts'
-import {
-  BESIDE_LOG,
-  compareEntries,
-  decodeEntry,
-  Entry,
-  identified,
-  type LeavingReason,
-} from './entry.ts'
+import { compareEntries, decodeEntry, Entry, identified, type LeavingReason } from './entry.ts'
 import { agesFromMs, Expiring, ownExpiryMs } from './expiry.ts'
 import { Fairness } from './fairness.ts'
 import type { Properties } from './filtering.ts'

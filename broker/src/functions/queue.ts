@@ -34,14 +34,14 @@ import type {
   Settlement,
   SettlementOutcome,
 } from '../core/queues/queue-requests.ts'
-import { isNewerLease, type ReceiptHandle, sameLease } from '../core/queues/receipt.ts'
+import { BESIDE_LOG, isNewerLease, type ReceiptHandle, sameLease } from '../core/queues/receipt.ts'
 import type { Stamp } from '../core/queues/stamps.ts'
 import type { AppendOutcome, CommitOutcome } from '../core/shard-writer.ts'
 import type { Consumer } from './consumer.ts'
 import { deduplicationKey, transactionKey } from './deduplication.ts'
 import { type Departed, Departures, type Forward, type RouteLetter } from './departures.ts'
 import { AHEAD_MS, AHEAD_MS_MAX, TOGETHER_MS } from './due-time.ts'
-import { BESIDE_LOG, compareEntries, Entry, type LeavingReason } from './entry.ts'
+import { compareEntries, Entry, type LeavingReason } from './entry.ts'
 import { expiresAtMs } from './expiry.ts'
 import { admission, mustDropHead, type QueueSize } from './limits.ts'
 import { levelOf } from './priority.ts'
@@ -952,8 +952,7 @@ async function peek(
   const limit = Math.min(max, PEEK_MAX)
   for (const lane of store.lanes) {
     if (after !== undefined && lane.level > after.level) continue
-    const from = after?.level === lane.level ? after.offset + 1 : 0
-    for (const offset of offsetsOf(lane, from)) {
+    for (const offset of offsetsOf(lane, after?.level === lane.level ? after.offset : -1)) {
       if (isEnough()) return found
       const record = await lane.record(offset)
       if (record === undefined) continue
@@ -965,17 +964,36 @@ async function peek(
   return found
 }
 
-/** Messages that are to be given out. Those beside the log come last, wherever their turn is. */
-function* offsetsOf(lane: PriorityLog, from: number): Generator<number> {
+/**
+ * Gives the messages that are to be given out behind one of them, those beside the log in their turn. If that one was beside
+ * the log and is gone, so is its turn: then some of the log that were before it may be named again.
+ */
+function* offsetsOf(lane: PriorityLog, after: number): Generator<number> {
   const seen = [...lane.entries.values()]
-    .filter(({ state, offset }) => (state === 'ready' || state === 'parked') && offset >= from)
-    .map(({ offset }) => offset)
-    .sort((one, other) => one - other)
-  for (const offset of seen) if (offset < BESIDE_LOG) yield offset
+    .filter(({ state }) => state === 'ready' || state === 'parked')
+    .sort((one, other) => one.offset - other.offset)
+  const isBeside = after >= BESIDE_LOG
+  const last = isBeside
+    ? (lane.entries.get(after) ??
+      seen.findLast(({ offset }) => offset >= BESIDE_LOG && offset < after))
+    : undefined
+  const turn = isBeside ? (last?.turn ?? -1) : after
+  const beside = seen.filter(
+    (entry) => entry.offset >= BESIDE_LOG && (isBeside ? entry.offset > after : entry.turn > turn),
+  )
+  let at = 0
+  for (const offset of offsetsInLog(lane, seen, Math.floor(turn) + 1)) {
+    for (; (beside[at]?.turn ?? Infinity) < offset; at++) yield (beside[at] as Entry).offset
+    yield offset
+  }
+  for (const { offset } of beside.slice(at)) yield offset
+}
+
+function* offsetsInLog(lane: PriorityLog, seen: readonly Entry[], from: number): Generator<number> {
+  for (const { offset } of seen) if (offset >= from && offset < BESIDE_LOG) yield offset
   for (let offset = Math.max(lane.next, from); offset < lane.end; offset++) {
     if (!lane.gone.has(offset) && !lane.entries.has(offset)) yield offset
   }
-  for (const offset of seen) if (offset >= BESIDE_LOG) yield offset
 }
 
 /** Rejects with BrokerError: REFUSED, one runs already or would have no end; NOT_FOUND, there is none to cancel. */

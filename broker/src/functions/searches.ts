@@ -5,8 +5,9 @@
  */
 import type { NewRecord } from '@robust/storage-adapters'
 import type { Clock } from '../core/ports/clock.ts'
+import { BESIDE_LOG } from '../core/queues/receipt.ts'
 import { SortedList } from '../core/sorted-list.ts'
-import { BESIDE_LOG, compareTurns, type Entry, type Turn } from './entry.ts'
+import { compareTurns, type Entry, type Turn } from './entry.ts'
 import { equalityKeys, type Properties } from './filtering.ts'
 import type { PriorityLog } from './priority-log.ts'
 import type { Matches } from './selection.ts'

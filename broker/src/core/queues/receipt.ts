@@ -71,3 +71,6 @@ export function isNewerLease(a: Lease, b: Lease): boolean {
 export function sameLease(a: Lease | undefined, b: Lease): boolean {
   return a !== undefined && a.epoch === b.epoch && a.number === b.number
 }
+
+/** Offsets from here on belong to messages that came into no log. */
+export const BESIDE_LOG = 2 ** 44

@@ -1,7 +1,8 @@
-/** Shows the messages of a queue without taking any: each that is there once, from the first to the last. */
+/** Shows the messages of a queue without taking any: each that is there once, in the order of delivery. */
 import { BrokerError } from '../../core/errors.ts'
 import type { ConsumeOptions, Drained, QueueConsumer } from '../../core/queues/consuming.ts'
 import type { QueuePosition } from '../../core/queues/queue-requests.ts'
+import { BESIDE_LOG } from '../../core/queues/receipt.ts'
 import { BROWSED_AT_ONCE } from './limits.ts'
 import type { Amqp10Services, Matches } from './services.ts'
 
@@ -12,6 +13,8 @@ export class QueueBrowser implements QueueConsumer {
   readonly #matches: Matches | undefined
   #credit = 0
   #after: QueuePosition | undefined
+  /** The last offsets of the present level, in its log and beside it: the queue may name earlier ones again. */
+  #passed = { inLog: -1, beside: -1 }
   #isPaused = false
   #isOver = false
   #running: Promise<void> | undefined
@@ -71,6 +74,16 @@ export class QueueBrowser implements QueueConsumer {
       })
   }
 
+  /** False: the browser has been there. */
+  #pass(position: QueuePosition): boolean {
+    if (position.level !== this.#after?.level) this.#passed = { inLog: -1, beside: -1 }
+    this.#after = position
+    const kind = position.offset < BESIDE_LOG ? 'inLog' : 'beside'
+    if (position.offset <= this.#passed[kind]) return false
+    this.#passed[kind] = position.offset
+    return true
+  }
+
   async #show(): Promise<void> {
     const { queue, tenant = 'default', onMessage } = this.#options
     while (this.#credit > 0 && !this.#isPaused && !this.#isOver) {
@@ -80,8 +93,7 @@ export class QueueBrowser implements QueueConsumer {
       if (messages.length === 0) return
       for (const { record, level, offset, deliveries } of messages) {
         if (this.#credit === 0 || this.#isOver) return
-        this.#after = { level, offset }
-        if (this.#matches?.(record) === false) continue
+        if (!this.#pass({ level, offset }) || this.#matches?.(record) === false) continue
         this.#credit--
         onMessage({
           receipt: { queueId: 0, queue, level, offset, lease: { epoch: 0, number: 0 } },

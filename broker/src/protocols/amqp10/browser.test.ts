@@ -1,0 +1,66 @@
+/** A browser shows a queue in the order in which a consumer would get it. */
+import { createMemoryStorage } from '@robust/storage-adapters'
+import { expect, test } from 'vitest'
+import { ConsumerProbe } from '../../testing/consumer-probe.ts'
+import { CoreCluster, messageTo } from '../../testing/core-cluster.ts'
+import { settle } from '../../testing/virtual-clock.ts'
+import { QueueBrowser } from './browser.ts'
+
+/** Texts that begin with `t` are transient. */
+const SENT = ['t1', 's2', 't3', 't4', 's5', 's6', 't7', 's8']
+
+async function begin() {
+  const cluster = new CoreCluster(createMemoryStorage(), 1)
+  const node = cluster.join('a')
+  cluster.join('b')
+  await cluster.own(0, 'a')
+  await node.queues.client.create('q', { bindings: ['q'], policy: { transient: 'memory' } })
+  for (const text of SENT) {
+    const protocol = text.startsWith('t') ? 'transient' : 'stored'
+    node.messaging.publish(messageTo('q', text, { protocol }), undefined)
+    await settle()
+  }
+  const shown: string[] = []
+  const browser = new QueueBrowser(
+    {
+      queue: 'q',
+      credit: 0,
+      settled: false,
+      exclusive: false,
+      priority: 0,
+      selector: undefined,
+      onMessage: ({ record }) => void shown.push(Buffer.from(record.value ?? []).toString()),
+      onEnd: () => undefined,
+    },
+    { queues: node.queues.client, matcherOf: () => () => true, readable: (record) => record },
+  )
+  const show = async (credit: number): Promise<string[]> => {
+    browser.addCredit(credit)
+    await settle()
+    return shown.splice(0)
+  }
+  return { cluster, node, show }
+}
+
+test('transient messages have their place among stored ones, also after the queue has moved', async () => {
+  const { cluster, node, show } = await begin()
+  for (const text of SENT) {
+    if (text === 't4') await cluster.handOver(0, 'b')
+    expect(await show(1)).toEqual([text])
+  }
+  expect(await show(1)).toEqual([])
+  const probe = await ConsumerProbe.open(node, { queue: 'q', credit: 100 })
+  await settle()
+  expect(probe.values).toEqual(SENT)
+})
+
+test('no message is shown twice or left out when the one that was shown last is gone', async () => {
+  const { node, show } = await begin()
+  expect(await show(4)).toEqual(SENT.slice(0, 4))
+  const probe = await ConsumerProbe.open(node, { queue: 'q', credit: 4 })
+  await settle()
+  probe.consumer.settle(probe.messages.slice(2), { kind: 'accepted' })
+  probe.consumer.close()
+  await settle()
+  expect(await show(100)).toEqual(SENT.slice(4))
+})
