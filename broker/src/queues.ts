@@ -144,15 +144,12 @@ export function composeQueues(parts: QueueParts): ComposedQueues {
   }
 }
 
-function committingOf(
-  { table, router, mappings, messaging }: QueueParts,
-  client: QueueClient,
-): Committing {
+function committingOf({ table, router, mappings }: QueueParts, client: QueueClient): Committing {
   return new CommittingClient({
     table,
     router,
     ask: (queue, request) => client.askKey(queue, request),
-    publish: (message, routing) => messaging.publishBesideQueues(message, routing),
+    stamps: new Stamps(Math.random()),
     newId: randomUUID,
     recordOf: (message) => recordInQueue(message, mappings),
   })

@@ -17,7 +17,7 @@ import type { Directory } from './ports/directory.ts'
 import type { Destination, Peers, PublishItem, PublishReply } from './ports/peers.ts'
 import type { Source } from './publish-source.ts'
 import type { BoundQueue } from './queues/queue-table.ts'
-import type { Stamps } from './queues/stamps.ts'
+import type { Stamped, Stamps } from './queues/stamps.ts'
 import type { Route } from './router.ts'
 import type { AppendOutcome } from './shard-writer.ts'
 
@@ -36,6 +36,7 @@ export interface ForwarderOptions {
 }
 
 export interface ForwardOptions {
+  readonly stamps?: Stamped['stamps']
   readonly receipt: PublishConfirm | undefined
   /** The shard that keeps the message as the retained one; -1: none. */
   readonly retainedShard: number
@@ -113,7 +114,8 @@ export class Forwarder {
     for (const shard of shards) this.#place({ kind: 'sessions', shard, epoch: 0 }, pending, byNode)
     for (const shard of groups) this.#place({ kind: 'groups', shard, epoch: 0 }, pending, byNode)
     for (const { shard, log, isStream } of logs) {
-      const stamp = isStream === true ? this.#options.stamps.next(log) : undefined
+      const stamp =
+        isStream === true ? (more.stamps?.[log] ?? this.#options.stamps.next(log)) : undefined
       this.#place({ kind: 'log', shard, log, stamp, epoch: 0 }, pending, byNode)
     }
     for (const { shard, queue, knownAt, delayMs } of queues) {

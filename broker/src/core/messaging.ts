@@ -38,7 +38,7 @@ import type { Directory } from './ports/directory.ts'
 import type { Peers, PublishItem, PublishReply } from './ports/peers.ts'
 import type { Source } from './publish-source.ts'
 import type { BoundQueue } from './queues/queue-table.ts'
-import type { Stamps } from './queues/stamps.ts'
+import type { Stamped, Stamps } from './queues/stamps.ts'
 import { RetainedSearch, type TakeRetained } from './retained-search.ts'
 import { deliverLive, NOBODY, type Route, type Router } from './router.ts'
 import { ShardClient } from './shard-client.ts'
@@ -257,9 +257,9 @@ export class Messaging {
   }
 
   /** Resolves when the route and its exports have the message; waits when there is no room. */
-  #deliver(message: Message, route: Route): Promise<void> {
+  #deliver(message: Message, route: Route, stamps?: Stamped['stamps']): Promise<void> {
     deliverLive(message, route.targets)
-    const forwarded = this.#forward(message, route)
+    const forwarded = this.#forward(message, route, stamps)
     if (route.exports.length === 0) return forwarded
     const copies = route.exports.map((address) =>
       this.#deliver(withAddress(message, address), { ...this.#router.route(address), exports: [] }),
@@ -273,19 +273,19 @@ export class Messaging {
    */
   async publishBesideQueues(
     message: Message,
-    { queues, addresses, delayedAddresses = [] }: Routing,
+    { queues, addresses, delayedAddresses = [], stamps }: Routing & Stamped,
   ): Promise<void> {
     const streams = queues.filter(({ isStream }) => isStream === true)
     const now = addresses.map((address, at) => {
       const addressed = withAddress(message, address)
       const all = this.#router.routeWith(at === 0 ? streams : NO_QUEUES, address)
-      return this.#deliver(addressed, { ...all, queues: NO_QUEUES })
+      return this.#deliver(addressed, { ...all, queues: NO_QUEUES }, stamps)
     })
     const later = delayedAddresses.map(({ address, delayMs }) =>
       this.schedule(withAddress(message, address), message.timestampMs + delayMs),
     )
     if (addresses.length === 0 && streams.length > 0) {
-      now.push(this.#forward(message, this.#router.routeWith(streams, '')))
+      now.push(this.#forward(message, this.#router.routeWith(streams, ''), stamps))
     }
     await Promise.all([...now, ...later])
   }
@@ -296,10 +296,10 @@ export class Messaging {
     return this.#forward(message, { ...NOBODY, logs })
   }
 
-  #forward(message: Message, route: Route): Promise<void> {
+  #forward(message: Message, route: Route, stamps?: Stamped['stamps']): Promise<void> {
     return new Promise((resolve) => {
       const receipt = { settle: () => resolve() }
-      this.#forwarder.forward(message, route, { receipt, retainedShard: -1 })
+      this.#forwarder.forward(message, route, { receipt, retainedShard: -1, stamps })
     })
   }
 

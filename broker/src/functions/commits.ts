@@ -37,6 +37,8 @@ type Ending = Exclude<CommitResult, 'too-large'>
 const PREFIX = 'queue-commit/'
 /** Every queue has room for its messages: nothing can refuse them any more. */
 const DECIDED = 'queue-commit-decided/'
+/** The plan is not decided, and other queues keep messages for it. Older brokers do not look here. */
+const KEEPING = 'queue-commit-keeping/'
 const RETRY_MS = 200
 /** Transactions are decided and settled long before, or their broker has died. */
 const KEPT_MS = 30_000
@@ -45,6 +47,7 @@ const GIVE_BACK = { kind: 'release', delayMs: undefined, failed: true } as const
 export class Commits {
   readonly #options: CommitsOptions
   readonly #stored = new Map<string, Uint8Array>()
+  readonly #keeping = new Map<string, Uint8Array>()
   readonly #decided = new Set<string>()
   readonly #running = new Map<string, Promise<Ending>>()
   #stopped = false
@@ -58,6 +61,9 @@ export class Commits {
     for await (const { key, value } of scanAll(storage, writer.shard, rangeOf(PREFIX))) {
       this.#stored.set(key.slice(PREFIX.length), value)
     }
+    for await (const { key, value } of scanAll(storage, writer.shard, rangeOf(KEEPING))) {
+      this.#keeping.set(key.slice(KEEPING.length), value)
+    }
     for await (const { key } of scanAll(storage, writer.shard, rangeOf(DECIDED))) {
       this.#decided.add(key.slice(DECIDED.length))
     }
@@ -65,14 +71,15 @@ export class Commits {
 
   /** Goes on with what the owner before has begun. */
   start(): void {
-    for (const [id, plan] of this.#stored) {
-      this.#run(id, plan, true).catch((error: unknown) => {
+    for (const [id, plan] of new Map([...this.#keeping, ...this.#stored])) {
+      this.#run(id, plan, this.#stored.has(id)).catch((error: unknown) => {
         if (!(error instanceof BrokerError)) {
           this.#options.onError(error instanceof Error ? error : new Error(String(error)))
         }
       })
     }
     this.#stored.clear()
+    this.#keeping.clear()
   }
 
   stop(): void {
@@ -104,11 +111,10 @@ export class Commits {
     await this.#options.reached(knownAt)
     const { writer } = this.#options
     const limited = sends.filter(({ isLimited }) => isLimited === true)
-    const store = (): void => writer.put(`${PREFIX}${id}`, bytes)
     if (limited.length === 0) {
-      if (!isStored && !(await this.#decide(id, plan, store))) return 'overtaken'
+      if (!isStored && !(await this.#decideAndStore(id, plan, bytes))) return 'overtaken'
     } else if (!this.#decided.has(id)) {
-      if (!isStored) store()
+      if (!isStored) writer.put(`${PREFIX}${id}`, bytes)
       await this.#committed()
       if (!(await this.#reserve(id, limited))) return this.#giveUp(id, limited, 'refused')
       const note = (): void => writer.put(`${DECIDED}${id}`, new Uint8Array(0))
@@ -132,12 +138,29 @@ export class Commits {
     return 'accepted'
   }
 
+  /** Stores the plan with its decision, and before it if the next owner would have to give kept messages back. */
+  async #decideAndStore(id: string, plan: CommitPlan, bytes: Uint8Array): Promise<boolean> {
+    const { writer } = this.#options
+    const store = (): void => writer.put(`${PREFIX}${id}`, bytes)
+    if (keptFor(plan).length === 0) return this.#decide(id, plan, store)
+    writer.put(`${KEEPING}${id}`, bytes)
+    await this.#committed()
+    const forget = (): void => writer.delete(`${KEEPING}${id}`)
+    const replace = (): void => {
+      forget()
+      store()
+    }
+    if (await this.#decide(id, plan, replace)) return true
+    forget()
+    // The next owner must not carry out what the client was told has failed.
+    await this.#committed()
+    return false
+  }
+
   /** Stores what `stage` writes in one commit with the settlements of the deciding queue. False: neither has happened. */
   async #decide(id: string, plan: CommitPlan, stage: () => void): Promise<boolean> {
     const deciding = plan.settlements.find(({ queue }) => queue === plan.decidedBy)
-    // A transaction that publishes nothing can pass no message on twice.
-    const isChecked = deciding !== undefined && plan.sends.length + plan.published.length > 0
-    const others = isChecked ? plan.settlements.filter((each) => each !== deciding) : []
+    const others = keptFor(plan)
     const isOvertaken = others.length > 0 && !(await this.#keep(others))
     const queue = deciding && (await this.#options.open(deciding.queue).catch(unlessGone))
     if (deciding !== undefined && queue !== undefined) {
@@ -210,6 +233,17 @@ export class Commits {
       }
     }
   }
+}
+
+/** Gives the queues that keep their messages until the decision. A transaction that publishes nothing can pass no message on twice. */
+function keptFor({
+  sends,
+  published,
+  settlements,
+  decidedBy,
+}: CommitPlan): CommitPlan['settlements'] {
+  if (decidedBy === undefined || sends.length + published.length === 0) return []
+  return settlements.filter(({ queue }) => queue !== decidedBy)
 }
 
 function isGranted(reply: QueueReply | undefined): boolean {

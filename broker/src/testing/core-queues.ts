@@ -111,7 +111,7 @@ export class CoreQueues {
       router,
       ask: (key, request) => this.client.askKey(key, request),
       recordOf: (message) => toSharedRecord(message, []),
-      publish: (message, routing) => options.messaging().publishBesideQueues(message, routing),
+      stamps: new Stamps(Math.random()),
       newId: () => `commit-${++newest}`,
     })
     this.#pushes = new QueuePushes({

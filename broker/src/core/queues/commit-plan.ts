@@ -7,6 +7,7 @@ import type { Routing } from '../exchanges/exchanges.ts'
 import { decodeJson, encodeJson } from '../stored.ts'
 import { recordBytes } from './headers.ts'
 import type { Settlement } from './queue-requests.ts'
+import type { Stamped } from './stamps.ts'
 
 export interface Send {
   readonly queue: string
@@ -29,7 +30,7 @@ export interface CommitPlan {
   /** For others than queues; the queues in it are streams. Older plans have none. */
   readonly published: readonly {
     readonly record: NewRecord
-    readonly routing: Omit<Routing, 'queues'> & Partial<Routing>
+    readonly routing: Omit<Routing, 'queues'> & Partial<Routing> & Stamped
   }[]
 }
 

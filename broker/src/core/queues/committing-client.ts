@@ -9,14 +9,15 @@ import { HEADER, textHeader, withHeader, withHeaders } from './headers.ts'
 import type { QueueReply, QueueRequest, Received } from './queue-requests.ts'
 import { knownAtOf, type QueueTable } from './queue-table.ts'
 import type { SettlementAction } from './receipt.ts'
+import type { Stamp, Stamps } from './stamps.ts'
 
 export interface CommittingOptions {
   readonly table: Pick<QueueTable, 'knownOf' | 'definitionOf'>
   readonly router: Pick<Router, 'routeWith'>
   readonly ask: (queue: string, request: QueueRequest) => Promise<QueueReply>
   readonly recordOf: (message: Message) => NewRecord
-  /** Does the same as `Messaging.publishBesideQueues`. */
-  readonly publish: (message: Message, routing: Routing) => Promise<void>
+  /** These are not the stamps of single messages, which would leave gaps in their ranges. */
+  readonly stamps: Stamps
   /** Never the same twice. */
   readonly newId: () => string
 }
@@ -37,12 +38,13 @@ export class CommittingClient implements Committing {
     const queues = [...plan.sends, ...plan.settlements]
       .map(({ queue }) => queue)
       .filter((queue) => table.knownOf(queue) !== undefined)
-    const at = plan.decidedBy ?? queues[0]
-    if (at === undefined) {
-      const { publish } = this.#options
-      await Promise.all(request.messages.map(({ message, routing }) => publish(message, routing)))
-      return 'accepted'
-    }
+    // Any shard can see to a plan that has no queue, so the name of a stream or an address picks one.
+    const other = plan.published[0]?.routing
+    const at =
+      plan.decidedBy ??
+      queues[0] ??
+      (other && (other.queues?.[0]?.queue ?? other.addresses[0] ?? id))
+    if (at === undefined) return 'accepted'
     const only = onlyRequestOf(id, plan)
     if (only !== undefined) {
       await ask(at, only)
@@ -71,7 +73,8 @@ export class CommittingClient implements Committing {
       const { addresses, delayedAddresses = [] } = routing
       const streams = routing.queues.filter(({ isStream }) => isStream === true)
       if (addresses.length + delayedAddresses.length + streams.length > 0) {
-        published.push({ record: own, routing: { queues: streams, addresses, delayedAddresses } })
+        const rest = { queues: streams, addresses, delayedAddresses }
+        published.push({ record: own, routing: { ...rest, stamps: this.#stampsFor(rest) } })
       }
     }
     for (const { message, action } of settled) {
@@ -80,7 +83,10 @@ export class CommittingClient implements Committing {
       if (this.#options.table.knownOf(receipt.queue)?.stream !== undefined) continue
       listIn(settlements, receipt.queue).push({ receipt, action })
     }
-    const versions = [...sends.keys(), ...settlements.keys()].map((queue) => {
+    const streams = new Set(
+      published.flatMap(({ routing }) => routing.queues?.map(({ queue }) => queue) ?? []),
+    )
+    const versions = [...sends.keys(), ...settlements.keys(), ...streams].map((queue) => {
       const known = this.#options.table.knownOf(queue)
       return known === undefined ? 0 : knownAtOf(known)
     })
@@ -90,7 +96,7 @@ export class CommittingClient implements Committing {
         (queue) => this.#options.table.definitionOf(queue) !== undefined,
       ),
       sends: Array.from(sends, ([queue, records]) => {
-        const isLimited = this.#isLimited(queue, settlements.size > 1)
+        const isLimited = this.#isLimited(queue)
         return { queue, records, ...(isLimited && { isLimited }) }
       }),
       settlements: Array.from(settlements, ([queue, some]) => ({ queue, settlements: some })),
@@ -98,13 +104,23 @@ export class CommittingClient implements Committing {
     }
   }
 
-  /**
-   * `isKeeping`: messages of several queues are kept until the decision, and the next owner must find the plan to end that. A
-   * queue that drops messages to make room is not asked, since it would drop some for a transaction that may fail.
-   */
-  #isLimited(queue: string, isKeeping: boolean): boolean {
+  /** A queue that drops messages to make room is not asked, since it would drop some for a transaction that may fail. */
+  #isLimited(queue: string): boolean {
     const { overflow, lengthMax, bytesMax } = this.#options.table.definitionOf(queue)?.policy ?? {}
-    return (lengthMax ?? bytesMax) === undefined ? isKeeping : overflow === 'reject'
+    return (lengthMax ?? bytesMax) !== undefined && overflow === 'reject'
+  }
+
+  /** They are in the plan, so a stream knows a message whichever broker carries the plan out again. */
+  #stampsFor({ queues, addresses }: Routing): Record<string, Stamp> {
+    const { router, stamps } = this.#options
+    const found: Record<string, Stamp> = {}
+    for (const address of ['', ...addresses]) {
+      for (const { log, isStream } of router.routeWith(address === '' ? queues : [], address)
+        .logs) {
+        if (isStream === true) found[log] ??= stamps.next(log)
+      }
+    }
+    return found
   }
 
   #queuesOf({ queues, addresses }: Routing) {
@@ -136,7 +152,7 @@ function onlyRequestOf(
   id: string,
   { sends, settlements, published }: CommitPlan,
 ): QueueRequest | undefined {
-  if (sends.length + settlements.length + published.length > 1) return undefined
+  if (sends.length + settlements.length > 1 || published.length > 0) return undefined
   const [send] = sends
   if (send === undefined) return { kind: 'settle', settlements: settlements[0]?.settlements ?? [] }
   return send.isLimited === true ? undefined : { kind: 'send', records: send.records, reserved: id }

@@ -1,15 +1,17 @@
 // Transactions over queues of several shards, whose owners come and go.
 
 import { createMemoryStorage } from '@robust/storage-adapters'
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { ConsumerProbe } from '../../testing/consumer-probe.ts'
 import { CoreCluster, type CoreNode, messageTo } from '../../testing/core-cluster.ts'
 import { settle } from '../../testing/virtual-clock.ts'
 import { shardOf } from '../shard-hash.ts'
+import { partitionOf } from '../topics/topic.ts'
 import { encodePlan } from './commit-plan.ts'
 import type { Received } from './queue-requests.ts'
 
 const SHARDS = 4
+const STREAM = { retentionMs: undefined, retentionBytes: undefined, segmentBytes: undefined }
 
 let cluster: CoreCluster
 let a: CoreNode
@@ -20,6 +22,11 @@ let one: string
 let two: string
 
 const shardOfQueue = (name: string) => shardOf('queue', name, SHARDS)
+
+/** Gives a name for a further queue on the shard. */
+function nameAt(shard: number): string {
+  for (let at = 0; ; at++) if (shardOfQueue(`more${at}`) === shard) return `more${at}`
+}
 
 beforeEach(async () => {
   cluster = new CoreCluster(createMemoryStorage(), SHARDS)
@@ -257,23 +264,37 @@ describe('a transaction', () => {
     }
   })
 
-  test('gives back what it has kept at the next owner, when the broker dies that had the client and was to decide', async () => {
-    const probes = [await consumed(), await consumed(one), await consumed(two)]
-    await cluster.disown(shardOfQueue(two))
-    commit(
-      probes.flatMap(({ messages }) => messages),
-      [from],
-      '1',
-    )
-    await cluster.clock.advance(100)
-    await cluster.kill('a')
-    await cluster.own(shardOfQueue(from), 'b')
-    expect(await drain(b, from)).toEqual(['job'])
-    await cluster.own(shardOfQueue(two), 'c')
-    await cluster.clock.advance(2_000)
-    expect([await drain(b, one), await drain(b, two)]).toEqual([['job'], ['job']])
-    expect(await figures(from)).toMatchObject({ ready: 0, inFlight: 1 })
-  })
+  test.each([
+    ['a queue', {}],
+    ['a queue that drops at its limit', { policy: { lengthMax: 9, overflow: 'drop-head' } }],
+    ['a stream', { stream: STREAM }],
+    ['nothing', undefined],
+  ] as const)(
+    'to %s gives back what it has kept at the next owner, when the broker dies that had the client and was to decide',
+    async (_, target) => {
+      const probes = [await consumed(), await consumed(one), await consumed(two)]
+      const to = nameAt(1)
+      if (target !== undefined) await a.queues.client.create(to, target)
+      await cluster.disown(shardOfQueue(two))
+      commit(
+        probes.flatMap(({ messages }) => messages),
+        [to],
+        ...(target === undefined ? [] : ['1']),
+      )
+      await cluster.clock.advance(100)
+      await cluster.kill('a')
+      for (const shard of [shardOfQueue(from), 3]) await cluster.own(shard, 'b')
+      // A transaction that only acknowledges keeps nothing, and is decided at once.
+      const left = target === undefined ? [] : ['job']
+      expect(await drain(b, from)).toEqual(left)
+      await cluster.own(shardOfQueue(two), 'c')
+      await cluster.clock.advance(2_000)
+      expect([await drain(b, one), await drain(b, two)]).toEqual([left, left])
+      expect(await figures(from)).toMatchObject({ ready: 0, inFlight: left.length })
+      expect(await figures(one)).toMatchObject({ ready: 0, inFlight: left.length })
+      if (target !== undefined) expect(await figures(to)).toMatchObject({ ready: 0 })
+    },
+  )
 
   test('that is repeated at the next owner knows that it has settled the messages itself', async () => {
     const probes = [await consumed(), await consumed(two)]
@@ -309,5 +330,63 @@ describe('a transaction', () => {
     await cluster.clock.advance(40_000)
     expect(other.values).toEqual([])
     expect([await drain(b, one), await drain(b, two)]).toEqual([['1'], ['1']])
+  })
+})
+
+describe('a transaction that sends to streams', () => {
+  /** Makes a stream whose log is on the shard. */
+  async function streamAt(shard: number): Promise<string> {
+    for (let at = 0; ; at++) {
+      const name = `stream${shard}-${at}`
+      await a.queues.client.create(name, { stream: STREAM })
+      const topic = cluster.topics.get('default', name)
+      if (topic !== undefined && partitionOf(topic, 0, SHARDS).shard === shard) return name
+    }
+  }
+
+  async function read(queue: string): Promise<readonly string[]> {
+    const probe = await ConsumerProbe.open(b, { queue, credit: 100, from: { kind: 'first' } })
+    await cluster.clock.advance(100)
+    return probe.values
+  }
+
+  test('stores each message once, though the next owner carries out the plan again', async () => {
+    const [early, late] = [await streamAt(1), await streamAt(2)]
+    await cluster.disown(2)
+    commit([], [from, early, late], '1', '2')
+    await cluster.clock.advance(100)
+    expect(await read(early)).toEqual(['1', '2'])
+    await cluster.kill('a')
+    for (const shard of [0, 2, 3]) await cluster.own(shard, 'c')
+    await cluster.clock.advance(2_000)
+    for (const name of [early, late]) expect(await read(name)).toEqual(['1', '2'])
+  })
+
+  test('stores each message once when it is repeated behind many that have passed each other', async () => {
+    const stream = await streamAt(3)
+    const asked = vi.spyOn(a.queues.client, 'askKey')
+    commit([], [one, stream], 'first')
+    const [queue = '', request = { kind: 'figures' } as const] = asked.mock.calls[0] ?? []
+    cluster.latencyMs = () => 1
+    for (let pair = 0; pair < 20; pair++) {
+      for (const name of [one, from]) commit([], [name, stream], name)
+      await cluster.clock.advance(50)
+    }
+    void a.queues.client.askKey(queue, request)
+    await cluster.clock.advance(50)
+    cluster.latencyMs = () => 0
+    const found = await read(stream)
+    expect([found.length, found.filter((text) => text === 'first').length]).toEqual([41, 1])
+  })
+
+  test('and to no queue reaches all of them or none, though the broker of the client dies', async () => {
+    const [early, late] = [await streamAt(1), await streamAt(2)]
+    await cluster.disown(2)
+    commit([], [early, late], '1')
+    await cluster.clock.advance(100)
+    await cluster.kill('a')
+    for (const shard of [0, 2, 3]) await cluster.own(shard, 'c')
+    await cluster.clock.advance(2_000)
+    expect(await read(late)).toEqual(await read(early))
   })
 })

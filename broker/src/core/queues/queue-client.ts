@@ -12,7 +12,7 @@ import type { StoragePressure } from '../storage-pressure.ts'
 import type { TenantLimits } from '../tenant-limits.ts'
 import type { StreamReader } from '../topics/stream-reader.ts'
 import { announcedQueue, type Defined, definitionText } from './announced-queues.ts'
-import { DEFAULT_TENANT, queueKey, queueNameOf } from './queue-key.ts'
+import { DEFAULT_TENANT, queueKey, queueNameOf, tenantOf } from './queue-key.ts'
 import { DEFAULT_QUEUE_POLICY } from './queue-policy.ts'
 import {
   BROKER_ATTEMPT,
@@ -216,6 +216,17 @@ export class QueueClient implements Queues, QueueRoutes {
   /** Asks a queue of any tenant by its key. Rejects as `ask` does. */
   async askKey(key: string, request: QueueRequest): Promise<QueueReply> {
     const known = this.#options.table.knownOf(key)
+    // A plan is for the shard of the key, whether or not a queue has that name.
+    if (request.kind === 'commit' && (known === undefined || known.stream !== undefined)) {
+      if (this.#options.pressure.isFull) throw new BrokerError('REFUSED', 'storage is full')
+      const place = {
+        tenant: tenantOf(key),
+        name: queueNameOf(key),
+        version: 0,
+        lifetime: undefined,
+      }
+      return this.#call(place, { request: () => request, waitMs: SHARD_WAIT_MS, signal: undefined })
+    }
     if (known === undefined) throw this.#missing(key)
     return this.#ask(known, request, {})
   }

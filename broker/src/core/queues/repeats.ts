@@ -46,7 +46,7 @@ export class Repeats {
     const { ranges } = sender
     const newest = ranges[ranges.length - 1]
     if (newest?.[1] === number - 1) newest[1] = number
-    else if (ranges.push([number, number]) > RANGES_MAX) ranges.shift()
+    else begin(ranges, number)
   }
 
   /** Forgets silent senders, and returns the others. */
@@ -66,6 +66,19 @@ export class Repeats {
       this.#senders.set(origin, { ...known, silentSinceMs: undefined })
     }
   }
+}
+
+/** Transactions pass each other on their way, so ranges that the number touches become one. */
+function begin(ranges: Range[], number: number): void {
+  const joined: Range = [number, number]
+  for (let at = ranges.length - 1; at >= 0; at--) {
+    const [first, last] = ranges[at] as Range
+    if (last === number - 1) joined[0] = first
+    else if (first === number + 1) joined[1] = last
+    else continue
+    ranges.splice(at, 1)
+  }
+  if (ranges.push(joined) > RANGES_MAX) ranges.shift()
 }
 
 function isIn(ranges: readonly Range[], number: number): boolean {

@@ -10,6 +10,11 @@ export interface Stamp {
   readonly number: number
 }
 
+export interface Stamped {
+  /** Stamps by the logs of streams. A message that several brokers may send in turn brings them along. */
+  readonly stamps?: Readonly<Record<string, Stamp>>
+}
+
 const QUEUES_MAX = 10_000
 
 export class Stamps {
