@@ -5,8 +5,6 @@ import type { MetadataCache } from './cluster/metadata-cache.ts'
 import type { BrokerSettings } from './cluster/settings.ts'
 import { systemClock } from './cluster/system-clock.ts'
 import type { HostedShards } from './core/hosted-shard.ts'
-import type { MessageMappings } from './core/message-mappings.ts'
-import type { Messaging } from './core/messaging.ts'
 import type { Timer } from './core/ports/clock.ts'
 import { shardOf } from './core/shard-hash.ts'
 import { policyOf } from './mqtt.ts'
@@ -19,14 +17,13 @@ import {
 import type { ProtocolLog } from './protocols/shared/protocol-server.ts'
 import { RateLimitedLog } from './protocols/shared/rate-limited-log.ts'
 import { TaskHost } from './protocols/shared/task-host.ts'
+import { type ReplyParts, repliesOf } from './replies.ts'
 
-export interface BridgesOptions {
+export interface BridgesOptions extends ReplyParts {
   readonly config: BrokerConfig
   readonly metadata: MetadataCache
   readonly settings: BrokerSettings
   readonly hosted: HostedShards
-  readonly messaging: Messaging
-  readonly mappings: MessageMappings
   readonly log: ProtocolLog
 }
 
@@ -55,6 +52,7 @@ export function composeBridges(options: BridgesOptions): Bridges {
     packetBytesMax: () => settings.get('limits.packet-bytes') ?? config.packetBytesMax,
     clusterId: () => metadata.clusterId,
     shared: (message) => mappings.headersOf(message),
+    replies: repliesOf(options),
     nextToken: () => `${prefix}-b${tokens++}`,
     random: Math.random,
     onTrouble: (bridge, reason) => {

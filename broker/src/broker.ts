@@ -70,8 +70,9 @@ import { passedOverTeller } from './passed-over.ts'
 import { Policies } from './protocols/amqp/policies.ts'
 import type { ListeningEndpoint } from './protocols/shared/protocol-server.ts'
 import { RateLimitedLog } from './protocols/shared/rate-limited-log.ts'
-import { createProtocols } from './protocols.ts'
+import { createProtocols, replyBy } from './protocols.ts'
 import { type ComposedQueues, composeQueues, type QueueParts } from './queues.ts'
+import { publishWill } from './replies.ts'
 import { composeTenantSweeper, followExports, followLimits } from './tenants.ts'
 import { composeTracer, type Tracer } from './tracing.ts'
 import { type ComposedTransactions, composeTransactions } from './transactions.ts'
@@ -390,6 +391,7 @@ function assembleCluster(parts: Parts): Cluster {
   const transactions = composeTransactions(owners)
   const losses = deadLettersOf(services, messaging, log)
   const tracer = composeTracer({ ...services, ...tables, topics, nodeId, log })
+  const replying = { ...services, ...exchanges, messaging, reply: replyBy(services.protocols) }
   const shards: ShardHost = new ShardHost({
     ...parts,
     ...owners,
@@ -399,7 +401,7 @@ function assembleCluster(parts: Parts): Cluster {
     logs: logResourcesOf({ ...services, placement, topics, storage, log }, tables.queueTable),
     separatesCopies: () => separatesCopies(services.settings),
     retainedLimits: () => retainedLimitsOf(services.settings, metadata.shardCount),
-    publish: (message) => messaging.publishAndWait(message),
+    publish: (will) => publishWill(replying, will),
     losses,
     leaveGroups: (to, filters) => messaging.leaveGroups(to, filters),
     functions: functionsOf(services, { ...asked, queues, transactions, topics, mesh }),
@@ -414,7 +416,7 @@ function assembleCluster(parts: Parts): Cluster {
     queues.changed()
     transactions.changed()
   }
-  const bridges: Bridges = composeBridges({ ...services, config, metadata, hosted, messaging, log })
+  const bridges: Bridges = composeBridges({ ...replying, config, metadata, hosted, log })
   const served = { metadata, placement, mesh, shards, messaging, queues, hosted, topics }
   const others = { losses, bridges, ...latencies, transactions, tracer, log }
   return { ...services, ...served, ...others, ...exchanges, register: () => placement.start() }

@@ -1,32 +1,26 @@
 /** MQTT, composed: what its server is given, from the flags and the settings. */
 
-import type { NewRecord } from '@robust/storage-adapters'
 import type { BrokerConfig } from './broker-config.ts'
 import type { MetadataCache } from './cluster/metadata-cache.ts'
 import type { BrokerSettings, Settings } from './cluster/settings.ts'
 import { systemClock } from './cluster/system-clock.ts'
-import type { Exchanges } from './core/exchanges/exchanges.ts'
 import type { HostedShards } from './core/hosted-shard.ts'
-import type { MessageMappings } from './core/message-mappings.ts'
-import type { Messaging } from './core/messaging.ts'
 import type { Resources } from './core/ports/resources.ts'
 import type { Tracing } from './core/ports/telemetry.ts'
-import { toSharedRecord } from './core/record.ts'
 import type { RetainedLimits } from './core/retained-shard.ts'
-import type { QueueReplies } from './protocols/mqtt/other-side.ts'
 import type { AutoSubscription, MqttPolicy, MqttRules } from './protocols/mqtt/policy.ts'
 import type { RewriteRule } from './protocols/mqtt/rewrite.ts'
 import { type MqttListenOptions, MqttServer, type SystemGauges } from './protocols/mqtt/server.ts'
 import type { AdmissionPort } from './protocols/shared/admission.ts'
 import type { ProtocolLog } from './protocols/shared/protocol-server.ts'
 import { type RateLimit, type RateLimits, Rates } from './protocols/shared/rates.ts'
-import { DIRECT_REPLIES } from './protocols/shared/reply-to.ts'
+import { type ReplyParts, repliesOf } from './replies.ts'
 import type { Authenticator } from './security/authenticator.ts'
 import { Bans } from './security/bans.ts'
 
 export const VERSION = '0.1.0'
 
-export interface MqttParts {
+export interface MqttParts extends ReplyParts {
   readonly tracing?: Tracing | undefined
   readonly config: BrokerConfig
   readonly metadata: MetadataCache
@@ -35,10 +29,6 @@ export interface MqttParts {
   readonly security: Authenticator
   readonly losses: { readonly sessionsExpired: number }
   readonly bridges: { statuses(): readonly { readonly name: string; readonly state: string }[] }
-  readonly messaging: Messaging
-  readonly mappings: MessageMappings
-  readonly exchanges: Pick<Exchanges, 'route'>
-  readonly reply: (name: string, record: NewRecord) => boolean
   readonly hosted: HostedShards
   readonly nodeId: string
   readonly log: ProtocolLog
@@ -66,23 +56,6 @@ export function composeMqtt(parts: MqttParts): MqttServer {
     clock: systemClock,
     log,
   })
-}
-
-function repliesOf({ exchanges, messaging, mappings, reply }: MqttParts): QueueReplies {
-  const routingOf = (queue: string, tenant: string) =>
-    exchanges.route({ exchange: '', routingKeys: [queue], headers: () => ({}) }, tenant)
-  return {
-    has: (queue, tenant) =>
-      queue.startsWith(DIRECT_REPLIES) || routingOf(queue, tenant)?.queues.length === 1,
-    send: (message, { queue, tenant }, receipt) => {
-      if (queue.startsWith(DIRECT_REPLIES)) {
-        reply(queue, toSharedRecord(message, mappings.headersOf(message)))
-        return true
-      }
-      const routing = routingOf(queue, tenant)
-      return routing === undefined || messaging.publishTo(message, routing, receipt)
-    },
-  }
 }
 
 function gaugesOf({ hosted, messaging, losses, bridges }: MqttParts): SystemGauges {

@@ -60,6 +60,11 @@ interface CommonParts extends Omit<ProtocolParts, 'log' | 'handOver' | 'administ
   readonly log: BrokerLog
 }
 
+/** Gives a reply to the protocol whose client waits for it without a queue. */
+export function replyBy(servers: readonly ProtocolServer[]): ProtocolParts['reply'] {
+  return (name, record) => servers.some((server) => server.reply?.(name, record) === true)
+}
+
 /** The server of each protocol, with a log of its own. */
 export async function createProtocols(parts: CommonParts): Promise<readonly ProtocolServer[]> {
   const { settings, config, mappings } = parts
@@ -70,8 +75,7 @@ export async function createProtocols(parts: CommonParts): Promise<readonly Prot
     const server = servers.find((one) => one.protocol === protocol)
     return (await server?.administer?.(call)) ?? { status: 404, body: '' }
   }
-  const reply: ProtocolParts['reply'] = (name, record) =>
-    servers.some((server) => server.reply?.(name, record) === true)
+  const reply = replyBy(servers)
   const created = PROTOCOLS.map(async ({ name, listeners, create }) => {
     const log = parts.log.child({ protocol: name })
     // A child has a level of its own from its beginning on.

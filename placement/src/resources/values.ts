@@ -27,7 +27,7 @@ const texts: Field = {
   check: (value) => Array.isArray(value) && value.every((item) => typeof item === 'string'),
 }
 const bridgeRules: Field = {
-  is: 'a list of {filter, qos, prefix}',
+  is: 'a list of {filter, qos, prefix}, and no prefix has + or # or begins with $',
   check: (value) => Array.isArray(value) && value.every(isBridgeRule),
 }
 const rate: Field = {

@@ -250,3 +250,15 @@ test('a stream is a topic with one partition, for both who write and who read', 
   expect(await admin.listTopics()).not.toContain('stream')
   await admin.disconnect()
 })
+
+test('a will reaches the queue that `$reply/` names', async () => {
+  const channel = await channelAt(1)
+  const { queue } = await channel.assertQueue('', { exclusive: true })
+  const got: string[] = []
+  await channel.consume(queue, (message) => got.push(String(message?.content)), { noAck: true })
+  const will = { topic: `$reply/${queue}`, payload: Buffer.from('gone'), qos: 1 } as const
+  const url = `mqtt://127.0.0.1:${cluster.mqttPort(2)}`
+  const client = await connectAsync(url, { protocolVersion: 5, will, reconnectPeriod: 0 })
+  client.stream.destroy()
+  await expect.poll(() => got).toEqual(['gone'])
+})

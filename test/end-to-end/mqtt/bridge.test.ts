@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { connect as connectAmqp } from 'amqplib'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { TestAuthority } from '../../support/certificates.ts'
 import { startCluster, type TestCluster } from '../../support/cluster.ts'
@@ -69,6 +70,24 @@ const place = ({ topic, text, packet }: Client['received'][number]) =>
   [topic, text, packet.qos] as const
 
 describe('a bridge', () => {
+  test('brings the reply of a responder at the other side to the queue of an AMQP client', async () => {
+    await bridge('replies', '--in', '$reply/#', '--out', 'asked/#')
+    const responder = await watching(mosquitto.port, 'asked/#')
+    responder.mqtt.on('message', (_topic, _payload, { properties }) => {
+      responder.mqtt.publish(properties?.responseTopic ?? 'nowhere', 'answer', { qos: 1 })
+    })
+    const connection = await connectAmqp(`amqp://127.0.0.1:${cluster.amqpPort(1)}`)
+    const channel = await connection.createChannel()
+    const { queue } = await channel.assertQueue('', { exclusive: true })
+    const got: string[] = []
+    for (const replyTo of [queue, 'amq.rabbitmq.reply-to']) {
+      await channel.consume(replyTo, (reply) => got.push(String(reply?.content)), { noAck: true })
+      channel.publish('amq.topic', 'asked.a', Buffer.from('question'), { replyTo })
+    }
+    await expect.poll(() => got).toEqual(['answer', 'answer'])
+    await connection.close()
+  })
+
   test('carries messages both ways, with prefixes and QoS, of either version', async () => {
     await bridge('five', '--in', 'in5/# 2 here/', '--out', 'out5/# 1 there/')
     await bridge('three', '--protocol', '3.1.1', '--in', 'in3/#', '--out', 'out3/# 2')

@@ -30,6 +30,24 @@ test('a reply to a queue needs the rights to its topic and to that queue, and is
   expect(await puback('$reply/open', true)).toBe(ReasonCode.topicNameInvalid)
 })
 
+test('a will for a queue needs the same rights as a reply, for as long as its client is there', async () => {
+  bench.put('user', 'u', { tags: [], credentials: {} })
+  bench.set('security.anonymous', 'always')
+  const permit = (pattern: string, allow = true) =>
+    bench.put('permission', pattern, { user: '*', action: 'all', pattern, allow })
+  for (const pattern of ['$reply/open', '$reply/closed', 'queues/open']) permit(pattern)
+  const willTo = (topic: string, retain = false) => ({
+    will: { topic, payload: Buffer.from('x'), retain },
+  })
+  const connack = async (...will: Parameters<typeof willTo>) =>
+    (await (await bench.raw()).connect({ clientId: 'w', ...willTo(...will) })).reasonCode
+  expect(await connack('$reply/closed')).toBe(ReasonCode.notAuthorized)
+  expect(await connack('$reply/open', true)).toBe(ReasonCode.topicNameInvalid)
+  const client = await connected({}, willTo('$reply/open'))
+  permit('queues/open', false)
+  expect((await client.next('disconnect')).reasonCode).toBe(ReasonCode.notAuthorized)
+})
+
 test('an exactly-once reply to a queue that is not there is completed as any other', async () => {
   const client = await connected()
   for (const messageId of [1, 1, 2]) {

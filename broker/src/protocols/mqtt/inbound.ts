@@ -21,7 +21,7 @@ import { MqttError } from './codec/mqtt-error.ts'
 import type { PublishView } from './codec/packet-reader.ts'
 import { delayedTopic } from './delayed.ts'
 import { OWED_BYTES_MAX, RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM } from './limits.ts'
-import { fitsText, isSystem, type PublishContext, PublishedMessage } from './mapping.ts'
+import { fitsText, isSystem, mayPublish, type PublishContext, PublishedMessage } from './mapping.ts'
 import type { FlowServices, OtherSide } from './other-side.ts'
 import { PacketType, ReasonCode } from './packets.ts'
 import type { Rewriter } from './rewrite.ts'
@@ -219,16 +219,13 @@ export class Inbound implements PublishConfirm {
 
   /** Gives the reason code of a message that goes nowhere. */
   #refusalOf(address: string, view: PublishView, delayMs: number): number | undefined {
-    const access = this.#access
     // Only the server may publish to the system's own addresses.
-    if (isSystem(address) || access?.mayPublish(address, view) === false) {
+    if (isSystem(address) || !mayPublish(this.#access, address, view)) {
       return ReasonCode.notAuthorized
     }
     const { replies } = this.#services
     const queue = replies && replyQueueOf(address)
     if (queue === undefined) return undefined
-    // A reply needs both rights: a rule for `#`, which was written for devices, is not to open every queue to them.
-    if (access?.mayPublish(`queues/${queue}`, view) === false) return ReasonCode.notAuthorized
     if (view.retain || delayMs > 0) return ReasonCode.topicNameInvalid
     return replies?.has(queue, this.#tenant) ? undefined : ReasonCode.noMatchingSubscribers
   }

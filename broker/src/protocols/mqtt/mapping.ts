@@ -5,6 +5,8 @@ import type { Message, Packet, QoS, Subscription } from '../../core/message.ts'
 import type { Headers } from '../../core/message-mappings.ts'
 import type { Will as CoreWill } from '../../core/sessions/session.ts'
 import { unqualified } from '../../core/tenants.ts'
+import type { Access, Manner } from '../../security/access.ts'
+import { replyQueueOf } from '../shared/reply-to.ts'
 import type { PublishView } from './codec/packet-reader.ts'
 import { decodePublishProperties, encodeProperties } from './codec/properties.ts'
 import type { Properties, SubscriptionRequest, Will } from './packets.ts'
@@ -138,6 +140,14 @@ export const SYSTEM_LEVEL = '$SYS'
 /** The server's own part of the addresses. */
 export function isSystem(address: string): boolean {
   return address.charCodeAt(0) === DOLLAR && address.startsWith(SYSTEM)
+}
+
+/** A reply needs both rights: a rule for `#`, which was written for devices, is not to open every queue to them. */
+export function mayPublish(access: Access | undefined, address: string, manner: Manner): boolean {
+  if (access === undefined) return true
+  if (!access.mayPublish(address, manner)) return false
+  const queue = replyQueueOf(address)
+  return queue === undefined || access.mayPublish(`queues/${queue}`, manner)
 }
 
 /** Whether MQTT can write it as a topic, or as the text of a property. */

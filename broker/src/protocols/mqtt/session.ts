@@ -7,6 +7,7 @@
  *
  * While connecting, and while the publisher is held back, the transport does not read.
  */
+
 import { BrokerError } from '../../core/errors.ts'
 import type { GroupDelivery } from '../../core/groups/group-delivery.ts'
 import type { Message, Subscription } from '../../core/message.ts'
@@ -29,6 +30,7 @@ import type { Flapping } from './flapping.ts'
 import { handlers } from './handlers/index.ts'
 import { MEMORY_WAIT_MS, PENDING_BYTES_USUAL } from './limits.ts'
 import type { MqttPeer } from './listeners.ts'
+import { mayPublish } from './mapping.ts'
 import type { FlowServices, OtherSide, OutboundLimits } from './other-side.ts'
 import {
   type AckType,
@@ -313,7 +315,7 @@ export class MqttSession implements PacketSink, OtherSide {
     if (connected?.access === undefined) return
     const { access, session } = connected
     const will = session.will?.message
-    if (will !== undefined && !access.mayPublish(unqualified(will.address), will)) {
+    if (will !== undefined && !mayPublish(access, unqualified(will.address), will)) {
       // The session's owner knows no rights, and only the end of the connection takes a will from it.
       const reason = 'it may not publish its will any more'
       this.close({ reasonCode: ReasonCode.notAuthorized, reason, publishWill: false })

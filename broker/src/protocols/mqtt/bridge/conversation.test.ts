@@ -5,7 +5,7 @@ import { settingValue } from '@robust/proto'
 import type { IConnackPacket } from 'mqtt-packet'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import { policyOf } from '../../../mqtt.ts'
-import type { CoreNode } from '../../../testing/core-cluster.ts'
+import { type CoreNode, messageTo } from '../../../testing/core-cluster.ts'
 import { type Connected, MqttBench } from '../../../testing/mqtt-bench.ts'
 import { RawClient } from '../../../testing/raw-client.ts'
 import { Bridge } from './bridge.ts'
@@ -161,4 +161,11 @@ test('Bridge has 20 messages of QoS 2 under way in 3.1.1, where mosquitto acknow
   expect(bridge.status.sent).toBe(20)
   remote.send({ cmd: 'pubcomp', messageId })
   await expect.poll(() => String(remote.publishes.at(-1)?.payload)).toBe('21')
+})
+
+test('Bridge sends no address of another protocol as a topic that ends its connection', async () => {
+  const remote = await remoteOf({ out: [rule('out/#', 'there/')] })
+  await expect.poll(() => bridge.status.state).toBe('connected')
+  node.messaging.publish(messageTo('out/c#/a+b\t', 'x'), undefined)
+  expect((await remote.next('publish')).topic).toBe('there/out/c\ufffd/a\ufffdb\ufffd')
 })

@@ -14,11 +14,11 @@ import type { Delivery } from '../../../core/ports/connections.ts'
 import { Latencies } from '../../../core/ports/telemetry.ts'
 import { encode } from '../codec/encode.ts'
 import type { PacketSink, PublishView } from '../codec/packet-reader.ts'
-import type { SharedHeaders } from '../foreign-properties.ts'
+import { foreignTopic, type SharedHeaders } from '../foreign-properties.ts'
 import { Inbound } from '../inbound.ts'
 import { RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM, WINDOW_3X, WINDOW_MAX } from '../limits.ts'
-import { fitsText } from '../mapping.ts'
-import type { OtherSide } from '../other-side.ts'
+import { fitsText, PROTOCOL } from '../mapping.ts'
+import type { OtherSide, QueueReplies } from '../other-side.ts'
 import { Outbound } from '../outbound.ts'
 import {
   type AckType,
@@ -43,6 +43,7 @@ export interface BridgeServices {
   readonly clusterId: () => string
   /** Headers of other protocols' messages. */
   readonly shared?: SharedHeaders | undefined
+  readonly replies?: QueueReplies | undefined
   readonly nextToken: () => string
 }
 
@@ -221,13 +222,21 @@ export class Conversation implements PacketSink {
   }
 
   async #attach(connack: ConnackPacket): Promise<Flow> {
-    const { messaging, clock, policy, nextToken } = this.#services
+    const { messaging, clock, policy, nextToken, replies } = this.#services
     const { properties, sessionPresent } = connack
     const connection = this.#connection
     const window = windowOf(this.#definition, connack)
     const packetBytesMax = properties.maximumPacketSize ?? Number.MAX_SAFE_INTEGER
     const latencies = { publish: new Latencies(), delivery: new Latencies() }
-    const services = { messaging, clock, policy, nextToken, latencies, totals: new Totals() }
+    const services = {
+      messaging,
+      clock,
+      policy,
+      nextToken,
+      replies,
+      latencies,
+      totals: new Totals(),
+    }
     const other = this.#otherSide(packetBytesMax)
     const outbound = new Outbound({ services, to: other, window, aliasesMax: 0 })
     const session = await messaging.attach(attachOptions(this.#definition, window), {
@@ -341,8 +350,10 @@ export class Conversation implements PacketSink {
     }
     const qos = Math.min(marked.qos, qosMax) as Message['qos']
     const prefix = prefixOf(this.#rules.out, message.address)
-    const address = (prefix ?? '') + message.address
-    if (prefix === undefined || !fitsText(address)) {
+    // The other side would end the connection at a wildcard, and again each time that the message is repeated.
+    const topic = message.protocol === PROTOCOL ? message.address : foreignTopic(message.address)
+    const address = `${prefix}${topic}`
+    if (prefix === undefined || topic === undefined || !fitsText(address)) {
       this.#counts.refused++
       return undefined
     }

@@ -40,7 +40,9 @@ export interface Leaving {
 /** Undefined: it was everywhere already. */
 export function leaving(message: Message, { cluster, shared }: Leaving): Message | undefined {
   const isOurs = message.protocol === PROTOCOL
-  const properties = decode(isOurs ? message.properties : propertiesOf(shared?.(message) ?? []))
+  const properties = decode(
+    isOurs ? message.properties : propertiesOf(shared?.(message) ?? [], message.protocol),
+  )
   const marked = longer(properties, PATH, cluster)
   return marked && withProperties(message, marked)
 }

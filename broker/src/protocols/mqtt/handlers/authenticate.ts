@@ -1,7 +1,8 @@
 /** Identifies the client of a CONNECT, and checks its will. */
 import type { Access } from '../../../security/access.ts'
 import type { Authenticated } from '../../../security/authenticator.ts'
-import { isSystem } from '../mapping.ts'
+import { replyQueueOf } from '../../shared/reply-to.ts'
+import { isSystem, mayPublish } from '../mapping.ts'
 import {
   type ConnectPacket,
   NO_PROPERTIES,
@@ -46,8 +47,11 @@ function withWill(
 ): Identity | undefined {
   if (found === undefined || will === undefined) return found
   const address = willAddress(session, found.user, will)
-  if (!isSystem(address) && found.access?.mayPublish(address, will) !== false) return found
-  refuseAccess(session, ReasonCode.notAuthorized, `it may not publish its will to ${address}`)
+  if (isSystem(address) || !mayPublish(found.access, address, will)) {
+    refuseAccess(session, ReasonCode.notAuthorized, `it may not publish its will to ${address}`)
+  } else if (will.retain && replyQueueOf(address) !== undefined) {
+    refuseAccess(session, ReasonCode.topicNameInvalid, 'a will for a queue cannot be retained')
+  } else return found
   return undefined
 }
 
