@@ -110,7 +110,7 @@ export class CoreQueues {
       table,
       router,
       ask: (key, request) => this.client.askKey(key, request),
-      recordOf: (message) => toSharedRecord(message, []),
+      recordOf: (message) => toSharedRecord(message, new MessageMappings().queueHeadersOf(message)),
       stamps: new Stamps(Math.random()),
       newId: () => `commit-${++newest}`,
     })

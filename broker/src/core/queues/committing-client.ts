@@ -2,6 +2,7 @@
 import type { NewRecord } from '@robust/storage-adapters'
 import type { Routing } from '../exchanges/exchanges.ts'
 import { type Message, withAddress } from '../message.ts'
+import { toRecord } from '../record.ts'
 import type { Router } from '../router.ts'
 import { type CommitPlan, encodePlan, fits } from './commit-plan.ts'
 import type { CommitRequest, CommitResult, Committing } from './committing.ts'
@@ -74,7 +75,9 @@ export class CommittingClient implements Committing {
       const streams = routing.queues.filter(({ isStream }) => isStream === true)
       if (addresses.length + delayedAddresses.length + streams.length > 0) {
         const rest = { queues: streams, addresses, delayedAddresses }
-        published.push({ record: own, routing: { ...rest, stamps: this.#stampsFor(rest) } })
+        // In a queue's record the id that the sender gave would be read as a token, and others with that id dropped.
+        const plain = toRecord(withAddress(message, address))
+        published.push({ record: plain, routing: { ...rest, stamps: this.#stampsFor(rest) } })
       }
     }
     for (const { message, action } of settled) {

@@ -5,6 +5,8 @@ import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { ConsumerProbe } from '../../testing/consumer-probe.ts'
 import { CoreCluster, type CoreNode, messageTo } from '../../testing/core-cluster.ts'
 import { settle } from '../../testing/virtual-clock.ts'
+import type { Routing } from '../exchanges/exchanges.ts'
+import { neutral } from '../message-mappings.ts'
 import { shardOf } from '../shard-hash.ts'
 import { partitionOf } from '../topics/topic.ts'
 import { encodePlan } from './commit-plan.ts'
@@ -377,6 +379,18 @@ describe('a transaction that sends to streams', () => {
     cluster.latencyMs = () => 0
     const found = await read(stream)
     expect([found.length, found.filter((text) => text === 'first').length]).toEqual([41, 1])
+  })
+
+  test('stores all of its messages, though their sender has given them the same id', async () => {
+    const stream = await streamAt(1)
+    const queues = [from, stream]
+    const routing = a.exchanges.route({ exchange: '', routingKeys: queues, headers: () => ({}) })
+    const messages = ['1', '2'].map((text) => ({
+      message: messageTo('', text, neutral([['message-id', Buffer.from('same')]])),
+      routing: routing as Routing,
+    }))
+    await a.queues.committing.commit({ messages, settled: [] })
+    expect(await read(stream)).toEqual(['1', '2'])
   })
 
   test('and to no queue reaches all of them or none, though the broker of the client dies', async () => {
