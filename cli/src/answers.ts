@@ -25,14 +25,30 @@ export async function answerTo<T>(
   return { kind: 'unknown' }
 }
 
-/** Asks several nodes together until one answers. */
+/** Waits for all, or until the replies so far are enough: the others are unknown then. */
+export function answersUntil<T>(
+  asked: readonly Promise<T>[],
+  isEnough: (replies: readonly T[]) => boolean,
+): Promise<readonly Answer<T>[]> {
+  const answers: Answer<T>[] = asked.map(() => ({ kind: 'unknown' }))
+  return new Promise((resolve) => {
+    const all = asked.map(async (one, at) => {
+      answers[at] = await answerOf(one)
+      if (isEnough(repliesOf(answers))) resolve([...answers])
+    })
+    void Promise.all(all).then(() => resolve(answers))
+  })
+}
+
+/** Asks several nodes together until one answers. A majority is enough: it does not wait for a node that is frozen. */
 export async function answersTo<T>(
   addresses: readonly string[],
   question: (address: string, deadlineMs: number) => Promise<T>,
 ): Promise<readonly Answer<T>[]> {
   let answers: readonly Answer<T>[] = []
   for (const deadlineMs of TRIES_MS) {
-    answers = await Promise.all(addresses.map((address) => answerOf(question(address, deadlineMs))))
+    const asked = addresses.map((address) => question(address, deadlineMs))
+    answers = await answersUntil(asked, ({ length }) => length > addresses.length / 2)
     if (answers.some(({ kind }) => kind === 'reply')) return answers
     if (answers.every(({ kind }) => kind === 'down')) return answers
   }

@@ -1,7 +1,12 @@
+import { createServer } from 'node:net'
 import { Metadata, Server, ServerCredentials, type sendUnaryData, status } from '@grpc/grpc-js'
 import { admin, control, placement, SILENT_SHARD, serveHealthAndReflection } from '@robust/proto'
-import { afterEach, describe, expect, test, vi } from 'vitest'
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { askBroker, drainBroker, isServing, placementStatus } from './clients.ts'
+import { requireLeader } from './cluster/leader.ts'
+import { leaderStatus } from './cluster/readiness.ts'
+import { fetchMetadata } from './commands/placement-snapshot.ts'
+import { connectedTo } from './placement-client.ts'
 
 vi.mock('node:timers/promises', () => ({ setTimeout: async () => undefined }))
 
@@ -150,5 +155,67 @@ describe('looks', () => {
     setStatus('NOT_SERVING')
     expect(await isServing(address)).toBe(false)
     expect(await isServing(nowhere)).toBe(false)
+  })
+})
+
+describe('beside a frozen node', () => {
+  /** The system takes connections for it. */
+  async function frozen(): Promise<string> {
+    const server = createServer((socket) => {
+      socket.on('error', () => undefined).resume()
+    })
+    onTestFinished(() => void server.close())
+    await new Promise<void>((listens) => server.listen(0, '127.0.0.1', listens))
+    return `127.0.0.1:${(server.address() as { port: number }).port}`
+  }
+
+  /** Without a reply it never answers. */
+  const withStatus = (reply?: Partial<placement.StatusReply>) =>
+    serve(follows(), async (server) => {
+      const members = ['a', 'b', 'c'].map((nodeId) => ({ nodeId }))
+      server.removeService(placement.PlacementService)
+      server.addService(placement.PlacementService, {
+        status: (_call: unknown, done: sendUnaryData<placement.StatusReply>) =>
+          reply && done(null, placement.StatusReply.fromPartial({ members, ...reply })),
+      } as unknown as placement.PlacementServer)
+    })
+
+  test('a change goes to the next node without waiting for the deadline', async () => {
+    const leader = await serve((done) => done(null, { shards: 9 }))
+    const addresses = [await frozen(), await frozen(), await frozen(), await frozen(), leader]
+    const startMs = performance.now()
+    expect(await drainBroker(addresses, request)).toBe(9)
+    // Each of the four has a deadline of 5 s.
+    expect(performance.now() - startMs).toBeLessThan(10_000)
+  })
+
+  test('a change waits for the leader that follows a frozen one', async () => {
+    const old = await frozen()
+    let asked = 0
+    const next = await serve((done) =>
+      ++asked < 3 ? follows(old)(done) : done(null, { shards: 9 }),
+    )
+    expect(await drainBroker([old, next], request)).toBe(9)
+  })
+
+  test.each([requireLeader, leaderStatus])('%o is content with a majority', async (find) => {
+    const leader = await withStatus({ nodeId: 'a', role: 'leader', term: 2 })
+    const follower = await withStatus({ nodeId: 'b', role: 'follower', term: 2 })
+    const addresses = [await withStatus(), leader, follower]
+    // No deadline ends while the clock stands.
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    onTestFinished(() => void vi.useRealTimers())
+    expect((await find(addresses))?.nodeId).toBe('a')
+  })
+
+  test('a backup gives up a leader that falls silent', async () => {
+    const address = await serve(follows(), async (server) => {
+      server.removeService(placement.PlacementService)
+      const silent = { backup: () => undefined }
+      server.addService(placement.PlacementService, silent as unknown as placement.PlacementServer)
+    })
+    const client = await connectedTo(address)
+    onTestFinished(() => client.close())
+    await expect(fetchMetadata(client, undefined, 50)).rejects.toMatchObject({ id: 'NO_ANSWER' })
   })
 })

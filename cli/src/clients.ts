@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import {
   type ClientOptions,
   type ClientUnaryCall,
+  connectivityState,
   type Metadata,
   makeGenericClientConstructor,
   type ServiceError,
@@ -222,7 +223,8 @@ export async function drainBroker(
 
 type Invoke<C, T> = (client: C, call: Call, done: Done<T>) => ClientUnaryCall
 
-const EVENT_MS = 300
+/** Long enough to get past a frozen node on a busy machine. */
+const EVENT_MS = 1_000
 
 /** Tells the cluster's events what was done to it. A Placement Center that does not answer at once is not waited for. */
 export async function noteAction(
@@ -263,14 +265,37 @@ export function askNode<T>(
   return answerOf(askPlacement(address, changeMs, invoke))
 }
 
+/** A node that has not shaken hands by then is passed over for now. Its handshake goes on, in case it is only busy. */
+const HANDSHAKE_MS = 150
+
 /**
- * A call that the leader answers: each node once, and the leader that a follower names. Throws NO_LEADER,
- * UNREACHABLE, NO_ANSWER, CONFLICT (a resource has another version) or REFUSED.
+ * A call that the leader answers: each node once, and the leader that a follower names. A node that may be frozen gets no
+ * call, which it could carry out much later; the others are asked again meanwhile, since they will elect a leader. Throws
+ * NO_LEADER, UNREACHABLE, NO_ANSWER, CONFLICT (a resource has another version) or REFUSED.
  */
 export async function askLeader<T>(
   addresses: readonly string[],
   invoke: Invoke<placement.PlacementClient, T>,
 ): Promise<T> {
+  const endMs = performance.now() + changeMs
+  const shaking = new Map<string, placement.PlacementClient>()
+  try {
+    do {
+      const found = await askEachOnce(addresses, invoke, shaking)
+      if (found !== undefined) return found.reply
+    } while (performance.now() < endMs)
+    throw noAnswer('the Placement Center')
+  } finally {
+    for (const client of shaking.values()) client.close()
+  }
+}
+
+/** Undefined: a node was passed over, and nobody else leads. `shaking` keeps the clients of those. */
+async function askEachOnce<T>(
+  addresses: readonly string[],
+  invoke: Invoke<placement.PlacementClient, T>,
+  shaking: Map<string, placement.PlacementClient>,
+): Promise<{ readonly reply: T } | undefined> {
   const left = [...addresses]
   const asked = new Set<string>()
   const down: string[] = []
@@ -278,8 +303,12 @@ export async function askLeader<T>(
   for (let address = left.shift(); address !== undefined; address = left.shift()) {
     if (asked.has(address)) continue
     asked.add(address)
+    const client = shaking.get(address) ?? placementClient(address)
+    shaking.set(address, client)
+    if (!(await isSettled(client, HANDSHAKE_MS))) continue
+    shaking.delete(address)
     try {
-      return await askPlacement(address, changeMs, invoke)
+      return { reply: await ask(() => client, changeMs, invoke) }
     } catch (cause) {
       const error = cause as ServiceError
       const leader = error.metadata?.get('leader-address')[0]?.toString()
@@ -290,7 +319,23 @@ export async function askLeader<T>(
       isUnknown ||= isLate(error)
     }
   }
-  throw isUnknown ? noAnswer('the Placement Center') : nobodyLeads([...asked], down)
+  if (isUnknown) throw noAnswer('the Placement Center')
+  if ([...asked].some((address) => shaking.has(address))) return undefined
+  throw nobodyLeads([...asked], down)
+}
+
+/** True: it is connected, or has failed to. */
+async function isSettled(client: placement.PlacementClient, ms: number): Promise<boolean> {
+  const channel = client.getChannel()
+  const deadline = Date.now() + ms
+  for (let isInTime = true; ; ) {
+    const state = channel.getConnectivityState(true)
+    if (state !== connectivityState.IDLE && state !== connectivityState.CONNECTING) return true
+    if (!isInTime) return false
+    isInTime = await new Promise((changed) =>
+      channel.watchConnectivityState(state, deadline, (late) => changed(late === undefined)),
+    )
+  }
 }
 
 function refused(address: string, { code, details }: ServiceError): CliError {
@@ -329,9 +374,11 @@ function askPlacement<T>(
   deadlineMs: number,
   invoke: Invoke<placement.PlacementClient, T>,
 ): Promise<T> {
-  const open = () =>
-    new placement.PlacementClient(address, towards('placement').credentials, channelOptions)
-  return ask(open, deadlineMs, invoke)
+  return ask(() => placementClient(address), deadlineMs, invoke)
+}
+
+export function placementClient(address: string): placement.PlacementClient {
+  return new placement.PlacementClient(address, towards('placement').credentials, channelOptions)
 }
 
 function ask<C extends { close(): void }, T>(

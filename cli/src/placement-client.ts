@@ -1,7 +1,8 @@
 /** The Placement Center's own members: calls that change them, and backups. */
-import { placement } from '@robust/proto'
+import type { placement } from '@robust/proto'
 import { type Answer, answerTo, repliesOf } from './answers.ts'
-import { askLeader, askNode, askStatus, channelOptions, towards } from './clients.ts'
+import { askLeader, askNode, askStatus, placementClient } from './clients.ts'
+import { leaderStatus } from './cluster/readiness.ts'
 
 export interface Center {
   /** The leader's view; undefined when nobody leads. */
@@ -26,6 +27,13 @@ export async function lookAtCenter(addresses: readonly string[]): Promise<Center
   const best = leader ?? newest[0]
   const byNode = new Map(replies.map((reply) => [reply.nodeId, reply]))
   return { leader, best, replies: byNode, unknown }
+}
+
+/** For commands that need only the leader's view: while there is one, no silent node is waited for. */
+export async function lookAtLeader(addresses: readonly string[]): Promise<Center> {
+  const leader = await leaderStatus(addresses)
+  if (leader?.hasQuorum !== true) return lookAtCenter(addresses)
+  return { leader, best: leader, replies: new Map([[leader.nodeId, leader]]), unknown: new Set() }
 }
 
 async function askAll(
@@ -90,7 +98,6 @@ const CONNECT_MS = 2_000
 
 /** Resolves when it is connected, or has tried for a while: its first call then says why it is not. */
 export function connectedTo(address: string): Promise<placement.PlacementClient> {
-  const { credentials } = towards('placement')
-  const client = new placement.PlacementClient(address, credentials, channelOptions)
+  const client = placementClient(address)
   return new Promise((done) => client.waitForReady(Date.now() + CONNECT_MS, () => done(client)))
 }

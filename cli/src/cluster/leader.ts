@@ -1,7 +1,7 @@
 /** Whom commands ask: the leader of the Placement Center, and the brokers that it knows. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { placement } from '@robust/proto'
-import { answerOf, noAnswer, repliesOf } from '../answers.ts'
+import { type Answer, answersUntil, noAnswer, repliesOf } from '../answers.ts'
 import { askStatus, nobodyLeads } from '../clients.ts'
 
 /** An election takes half of it; a busy machine may take all. */
@@ -19,8 +19,7 @@ export async function requireLeader(addresses: readonly string[]): Promise<place
   const end = performance.now() + FOUND_MS
   for (let tries = 0; ; tries += 1) {
     const deadlineMs = TRIES_MS[Math.min(tries, TRIES_MS.length - 1)] ?? FOUND_MS
-    const asked = addresses.map((address) => answerOf(askStatus(address, deadlineMs)))
-    const answers = await Promise.all(asked)
+    const answers = await askForLeader(addresses, deadlineMs)
     const replies = repliesOf(answers)
     const leader = leaderAmong(replies)
     if (leader !== undefined) return leader
@@ -32,6 +31,21 @@ export async function requireLeader(addresses: readonly string[]): Promise<place
     }
     await sleep(POLL_MS)
   }
+}
+
+/** Asks all, and waits for no more than a leader and a majority that knows no later term. */
+export function askForLeader(
+  addresses: readonly string[],
+  deadlineMs: number,
+): Promise<readonly Answer<placement.StatusReply>[]> {
+  const asked = addresses.map((address) => askStatus(address, deadlineMs))
+  return answersUntil(asked, (replies) => {
+    const leader = leaderAmong(replies)
+    if (leader === undefined || replies.some(({ term }) => term > leader.term)) return false
+    const voters = leader.members.filter(({ learner }) => !learner)
+    const heard = voters.filter((voter) => replies.some(({ nodeId }) => nodeId === voter.nodeId))
+    return heard.length > voters.length / 2
+  })
 }
 
 /** Throws like requireLeader. */

@@ -2,11 +2,13 @@
  * When a cluster is ready: the Placement Center has a leader with a quorum, every broker is registered, and
  * every listener answers a handshake of its own protocol.
  */
+
 import { connect } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { placement } from '@robust/proto'
+import { repliesOf } from '../answers.ts'
 import { isServing, placementStatus } from '../clients.ts'
-import { leaderAmong } from './leader.ts'
+import { askForLeader, leaderAmong } from './leader.ts'
 import type { NodeRecord } from './state.ts'
 
 export interface Readiness {
@@ -135,8 +137,7 @@ export async function waitUntilShardsOpen(
 export async function leaderStatus(
   addresses: readonly string[],
 ): Promise<placement.StatusReply | undefined> {
-  const replies = await Promise.all(addresses.map((address) => placementStatus(address, probeMs)))
-  return leaderAmong(replies.filter((reply) => reply !== undefined))
+  return leaderAmong(repliesOf(await askForLeader(addresses, probeMs)))
 }
 
 /** CONNECT of MQTT 3.1.1: clean session, no client id, keep-alive 60 s. */

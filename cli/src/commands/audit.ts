@@ -14,15 +14,16 @@ export interface AuditOptions extends TargetOptions {
 export async function audit(context: Context, options: AuditOptions): Promise<number> {
   const { output, format } = context
   const { filter = '', limit } = options
-  const addresses = await membersOf(addressesOf(context, options))
+  const { addresses, away } = await membersOf(addressesOf(context, options))
   const asked = addresses.map((address) =>
     askLeader<placement.AuditReply>([address], (client, call, done) =>
       client.audit({ filter, limit }, call.metadata, call.options, done),
     ),
   )
   const answers = await Promise.allSettled(asked)
-  const silent = addresses.filter((_, at) => answers[at]?.status === 'rejected')
-  if (silent.length === addresses.length) await asked[0]
+  const failed = addresses.filter((_, at) => answers[at]?.status === 'rejected')
+  if (failed.length === addresses.length) await asked[0]
+  const silent = [...away, ...failed]
   if (silent.length > 0) output.warn(`entries may be missing: no answer from ${silent.join(', ')}`)
   const lines = new Set(
     answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value.entries : [])),
@@ -39,11 +40,15 @@ export async function audit(context: Context, options: AuditOptions): Promise<nu
   return exitCodes.ok
 }
 
-/** A context may know only one of them. */
-async function membersOf(known: readonly string[]): Promise<readonly string[]> {
+/** A context may know only one of them. `away`: they answer neither this command nor their leader, and are not waited for. */
+async function membersOf(known: readonly string[]) {
   const statuses = await Promise.all(known.map((address) => placementStatus(address)))
   const members = statuses.flatMap((status) => status?.members ?? [])
-  return [...new Set([...known, ...members.map(({ address }) => address)])]
+  const isMissed = (address: string) =>
+    members.some((member) => member.address === address && member.healthy === false)
+  const away = known.filter((address, at) => statuses[at] === undefined && isMissed(address))
+  const all = new Set([...known, ...members.map(({ address }) => address)])
+  return { addresses: [...all].filter((address) => !away.includes(address)), away }
 }
 
 function changeOf({ action, subject, before, after, changed = [] }: AuditEntry): string {

@@ -2,12 +2,13 @@
 
 import { backupHead, backupTail, parseBackup } from '@robust/placement'
 import type { placement } from '@robust/proto'
+import { noAnswer } from '../answers.ts'
 import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { table } from '../output.ts'
-import { connectedTo, lookAtCenter, takeSnapshot } from '../placement-client.ts'
+import { connectedTo, lookAtLeader, takeSnapshot } from '../placement-client.ts'
 import { cannotWrite, whyNotReplaced, writeWhole } from '../replaced-file.ts'
 import { silent } from './placement.ts'
 
@@ -26,7 +27,7 @@ export async function placementSnapshot(
     if (refusal !== undefined) throw cannotWrite(out, refusal)
   }
   const addresses = addressesOf(context, options)
-  const center = await lookAtCenter(addresses)
+  const center = await lookAtLeader(addresses)
   const { best, leader } = center
   if (best === undefined) throw silent(addresses, center)
   if (out === undefined) return snapshotEach(context, best.members)
@@ -81,14 +82,25 @@ interface MetadataBackup {
   readonly content: Buffer
 }
 
-/** Asks the leader, whose client this is. `onFrozen` runs as soon as later changes can no longer get in. Throws REFUSED. */
+/** It bounds each part, not the whole: there may be much metadata. */
+const SILENT_MS = 5_000
+
+/** Asks the leader, whose client this is. `onFrozen` runs as soon as later changes can no longer get in. Throws REFUSED, NO_ANSWER. */
 export async function fetchMetadata(
   client: placement.PlacementClient,
   onFrozen?: () => void,
+  silentMs = SILENT_MS,
 ): Promise<MetadataBackup> {
   const parts: Uint8Array[] = []
+  const call = client.backup({})
+  let isSilent = false
+  const silence = setTimeout(() => {
+    isSilent = true
+    call.cancel()
+  }, silentMs)
   try {
-    for await (const { kind } of client.backup({}) as AsyncIterable<placement.BackupPart>) {
+    for await (const { kind } of call as AsyncIterable<placement.BackupPart>) {
+      silence.refresh()
       if (kind?.$case === 'header') {
         onFrozen?.()
         parts.push(backupHead(kind.value))
@@ -99,7 +111,10 @@ export async function fetchMetadata(
     const { index, nodeId } = parseBackup(content).head
     return { index, nodeId, content }
   } catch (error) {
+    if (isSilent) throw noAnswer('the leader of the Placement Center')
     throw broken(error instanceof Error ? error.message : String(error))
+  } finally {
+    clearTimeout(silence)
   }
 }
 

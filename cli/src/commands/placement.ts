@@ -12,6 +12,7 @@ import {
   addMember,
   type Center,
   lookAtCenter,
+  lookAtLeader,
   promoteMember,
   removeMember,
   transferLeadership,
@@ -57,7 +58,7 @@ export async function placementStatus(context: Context, options: TargetOptions):
 export async function placementMembers(context: Context, options: TargetOptions): Promise<number> {
   const { output, format } = context
   const addresses = addressesOf(context, options)
-  const center = await lookAtCenter(addresses)
+  const center = await lookAtLeader(addresses)
   const { best } = center
   if (best === undefined) throw silent(addresses, center)
   const members = best.members.map(({ nodeId, address, learner }) => ({
