@@ -2,6 +2,7 @@
 
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { commandFirst } from './common-options.ts'
 import { exitCodes } from './exit-codes.ts'
 import { commandOf } from './installation.ts'
 import type { Environment } from './program.ts'
@@ -10,7 +11,7 @@ import { withoutSecrets } from './secret-input.ts'
 // Before anything else is done: what this program and those that it starts write is for their user alone.
 process.umask(0o077)
 const { env, stdout, stderr } = process
-const [args, aborted] = [process.argv.slice(2), new AbortController()]
+const [args, aborted] = [commandFirst(process.argv.slice(2)), new AbortController()]
 
 const shown = withoutSecrets(args)
 if (shown !== undefined) {
@@ -61,7 +62,7 @@ function endUnfinished(): void {
 }
 
 /** A closed connection to a frozen node would keep the process until that node goes on. */
-const LINGER_MS = 1_000
+const LINGER_MS = 50
 
 async function main(): Promise<void> {
   process.on('beforeExit', endUnfinished)

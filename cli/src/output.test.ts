@@ -1,6 +1,6 @@
 import picocolors from 'picocolors'
 import { describe, expect, test } from 'vitest'
-import { createOutput, rate, table, tableFor, tableWithText } from './output.ts'
+import { createOutput, rate, sizeOf, table, tableFor, tableWithText } from './output.ts'
 
 describe('table', () => {
   test('table pads to the widest cell, numbers to the right, nothing at the end of a line', () => {
@@ -159,4 +159,14 @@ describe('createOutput', () => {
       })
     }
   })
+})
+
+test.each([
+  [0, '0 B'],
+  [999, '999 B'],
+  [12_345, '12 kB'],
+  [999_600, '1 MB'],
+  [12_345_678, '12 MB'],
+])('%i bytes are %s', (bytes, text) => {
+  expect(sizeOf(bytes)).toBe(text)
 })

@@ -249,8 +249,10 @@ export function timeOf(ms: number): string {
   return new Date(ms).toISOString()
 }
 
-/** 12 345 678 bytes → 12 MB. */
-export function megabytes(bytes: number): string {
+/** 12 345 678 bytes → 12 MB; 12 345 → 12 kB. */
+export function sizeOf(bytes: number): string {
+  if (bytes < 1_000) return `${bytes} B`
+  if (bytes < 999_500) return `${Math.round(bytes / 1e3)} kB`
   return `${Math.round(bytes / 1e6)} MB`
 }
 

@@ -34,6 +34,36 @@ describe('run', () => {
     expect(help.stdout).toContain('--port-offset')
   })
 
+  test.each([
+    '-q cluster list',
+    'cluster -q list',
+    'cluster list -q',
+    'cluster list --quiet',
+    '-o json cluster list',
+    'cluster --output=json list',
+  ])('%s takes the option where it stands', async (line) => {
+    expect(await robust(...line.split(' '))).toMatchObject({ exit: 0, stderr: '' })
+  })
+
+  test.each([
+    '--name other topic list',
+    'topic --name other list',
+    '-q --name=other -o json topic list',
+  ])('%s means that cluster', async (line) => {
+    expect((await robust(...line.split(' '))).stderr).toMatch(/NO_SUCH_CLUSTER.*other/)
+  })
+
+  test.each(['-o json', '-ojson', '--output=json'])('an error is JSON with %s', async (flag) => {
+    const { stderr } = await robust('topic', 'list', ...flag.split(' '))
+    expect(JSON.parse(stderr).error.id).toBe('NO_SUCH_CLUSTER')
+  })
+
+  test('a file to import that is missing cannot be read', async () => {
+    const { exit, stderr } = await robust('storage', 'import', join(home, 'none'), 'memory:')
+    expect(stderr).toMatch(/^error\[USAGE\] .*none cannot be read/)
+    expect(exit).toBe(64)
+  })
+
   test.each(EXAMPLE_COMMANDS)(
     '%s --help has examples, with flags that there are',
     async (command) => {

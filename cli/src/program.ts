@@ -3,7 +3,7 @@
  * `--version` and `--help` cost nothing. Answers the exit code; only main.ts knows the process.
  */
 
-import { Argument, Command, CommanderError } from 'commander'
+import { Argument, Command, CommanderError, Option } from 'commander'
 import { addAmqpCommands } from './amqp-commands.ts'
 import { addBackupCommands } from './backup-commands.ts'
 import { addBridgeCommands } from './bridge-commands.ts'
@@ -11,6 +11,7 @@ import { addChaosCommands } from './chaos-commands.ts'
 import { addClientCommands } from './client-commands.ts'
 import { createStateStore, type Role } from './cluster/state.ts'
 import { type Act, addClusterCommands } from './cluster-commands.ts'
+import { commandFirst, wantsJson } from './common-options.ts'
 import { completionsOf, SCRIPTS, SHELLS, type Shell } from './completion.ts'
 import { addConfigCommands } from './config-commands.ts'
 import type { Context } from './context.ts'
@@ -63,9 +64,10 @@ export const VERSION = '0.1.0'
  * Never throws.
  */
 export async function run(
-  args: readonly string[],
+  given: readonly string[],
   environment: Environment,
 ): Promise<number | undefined> {
+  const args = commandFirst(given)
   try {
     const role = roleOf(args)
     if (role !== undefined) return await runRole(role, await flagsOfStart(args), environment)
@@ -128,8 +130,7 @@ function showError(args: readonly string[], environment: Environment, error: unk
   const failure = asShown(error, environment)
   if (failure === undefined) return exitCodes.ok
   const { command, stderr } = environment
-  const isJson = args.some((arg, at) => /^(-o|--output)$/.test(arg) && args[at + 1] === 'json')
-  const text = harmless(isJson ? formatErrorJson(failure) : formatError(failure))
+  const text = harmless(wantsJson(args) ? formatErrorJson(failure) : formatError(failure))
   stderr(text.replace(/^try: .*/m, (hint) => hint.replaceAll(' robust ', () => ` ${command} `)))
   return failure.failure.exit
 }
@@ -163,8 +164,11 @@ function createProgram(environment: Environment, setExit: (code: number) => void
       // showError shows them, in our own form.
       outputError: () => undefined,
     })
+  let quiet = false
+  program.hook('preAction', (_, command) => {
+    quiet = command.optsWithGlobals<{ quiet?: boolean }>().quiet === true
+  })
   const act: Act = async (flags, command) => {
-    const quiet = program.opts<{ quiet?: boolean }>().quiet === true
     const end = new AbortController()
     const context = {
       ...createContext(environment, flags.output ?? 'table', quiet),
@@ -205,7 +209,15 @@ function createProgram(environment: Environment, setExit: (code: number) => void
   program.commandsGroup('This program:')
   addCompletion(program, environment.stdout)
   addExamples(program)
+  addQuiet(program)
   return program
+}
+
+/** The first page of the help tells of it, for all. */
+function addQuiet({ commands }: Command): void {
+  for (const command of commands.filter((each) => each.name() !== 'rabbitmqctl')) {
+    addQuiet(command.addOption(new Option('-q, --quiet').hideHelp()))
+  }
 }
 
 function addCompletion(program: Command, print: Environment['stdout']): void {

@@ -19,7 +19,7 @@ import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import { type Context, throwIfInterrupted } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { megabytes } from '../output.ts'
+import { sizeOf } from '../output.ts'
 import { connectedTo } from '../placement-client.ts'
 import { writeWhole } from '../replaced-file.ts'
 import { Borrower, Pace } from './backup-borrower.ts'
@@ -60,7 +60,7 @@ export async function backupCreate(
   if (format === 'json') output.json({ file, ...made, seconds })
   else {
     output.print(`${file}: the metadata and ${made.shards} shards as of ${made.time}`)
-    output.print(`${megabytes(made.bytes)} in ${seconds.toFixed(1)} s`)
+    output.print(`${sizeOf(made.bytes)} in ${seconds.toFixed(1)} s`)
   }
   return exitCodes.ok
 }
@@ -116,7 +116,7 @@ class BackupRun {
       }
       const { replies, hasAdvanced } = await this.#copyRound()
       const copied = this.#current(replies).length
-      const megabytesSoFar = megabytes(this.#bytes)
+      const megabytesSoFar = sizeOf(this.#bytes)
       this.#context.output.status(`${copied} of ${this.#epochs.length} shards, ${megabytesSoFar}`)
       const contents = copied > 0 && copied === this.#epochs.length && (await this.#freeze(replies))
       if (contents) {

@@ -14,7 +14,7 @@ import {
 } from '../cluster/view.ts'
 import { type Context, requireCluster } from '../context.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { harmless, LINE_WIDTH, megabytes, type Paint, rate, table, wrapped } from '../output.ts'
+import { harmless, LINE_WIDTH, type Paint, rate, sizeOf, table, wrapped } from '../output.ts'
 import { formatStories, newestEvents } from './cluster-events.ts'
 
 const exits: Readonly<Record<Health, number>> = {
@@ -133,7 +133,7 @@ function formatNodes(nodes: readonly NodeView[], paint: Paint, isWide: boolean):
     node.placementRole === null ? node.role : `${node.role} ${node.placementRole}`,
     paintState(node.state, paint),
     node.managed ? String(node.pid ?? '-') : 'by hand',
-    node.memoryBytes === null ? '-' : megabytes(node.memoryBytes),
+    node.memoryBytes === null ? '-' : sizeOf(node.memoryBytes),
     node.endpoints.map(({ protocol, host, port }) => `${protocol} ${host}:${port}`).join('  '),
   ])
   return table(columns, rows, paint)

@@ -16,7 +16,7 @@ import {
 import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { whyNotReplaced, writeWhole } from '../replaced-file.ts'
+import { cannotWrite, whyNotReplaced, writeWhole } from '../replaced-file.ts'
 import { checkShards } from './storage-inspect.ts'
 import { asStorageFailure, withStorage } from './storage-open.ts'
 
@@ -38,7 +38,7 @@ export async function storageExport(
   }: ExportFlags & { readonly url: string; readonly file: string },
 ): Promise<number> {
   const refusal = await whyNotReplaced(file)
-  if (refusal !== undefined) throw cannotUse(file, refusal)
+  if (refusal !== undefined) throw cannotWrite(file, refusal)
   return withStorage(context, { url, forReading: true }, async (adapter) => {
     if (!acceptDataLoss) await refuseDamaged(context, adapter)
     const sum = nothingTransferred()
@@ -75,11 +75,11 @@ export async function storageImport(
 ): Promise<number> {
   const { file, url, forNewCluster = false } = asked
   const handle = await open(file, 'r').catch((error: Error) => {
-    throw cannotUse(file, error)
+    throw cannotRead(file, error.message)
   })
   const isFile = (await handle.stat()).isFile()
   await handle.close()
-  if (!isFile) throw cannotUse(file, new Error('it is no file'))
+  if (!isFile) throw cannotRead(file, 'it is no file')
   await lookThrough(file)
   return withStorage(context, { url, forReading: false }, async (adapter) => {
     const sum = nothingTransferred()
@@ -157,9 +157,6 @@ function say(
   output.print(`${done}: ${what} (${file})`)
 }
 
-function cannotUse(file: string, error: Error): CliError {
-  return new CliError('CANNOT_WRITE', {
-    message: `${file}: ${error.message}`,
-    exit: exitCodes.cannotCreate,
-  })
+function cannotRead(file: string, reason: string): CliError {
+  return usageError(`${file} cannot be read: ${reason}`)
 }
