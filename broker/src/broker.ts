@@ -551,6 +551,7 @@ function loadOf(services: ClientServices, hosted: HostedShards, router: Router) 
     ...protocolLoad(protocols),
     sessions: shards.reduce((sum, { sessions }) => sum + sessions, 0),
     subscriptions: router.liveSubscriptions,
+    readerChanges: protocols.reduce((sum, one) => sum + (one.memberChanges ?? 0), router.changes),
     shards,
     throttled: admission.isThrottled,
     clientsMoved: mover.moved,

@@ -15,7 +15,6 @@ import type { Messaging } from './core/messaging.ts'
 import { diskTroubles } from './http/disk-troubles.ts'
 import type { Look } from './http/overview-feed.ts'
 import type { ClusterSummary, ConsolePort, GroupPort, PublishedMessage } from './http/ports.ts'
-import { SILENT_MS } from './http/rates.ts'
 import { localClusterAt } from './local-cluster.ts'
 import { operatorCalls } from './operator-calls.ts'
 
@@ -27,6 +26,8 @@ interface Parts extends AdminHttpOptions {
 const NO_METADATA = new Metadata()
 /** A page that waits for longer shows what this broker knows by itself. */
 const STATUS_MS = 800
+/** A broker whose heartbeats have stopped for so long does nothing for its clients. */
+const SILENT_MS = 2_000
 const PUBLISH_MS = 5_000
 
 export function consolePortOf(parts: Parts): ConsolePort {
@@ -119,22 +120,29 @@ function overviewOf(parts: Parts): Pick<ConsolePort, 'look' | 'events'> {
   }
 }
 
-function lookAt(
-  { summary, metadata }: Parts,
+interface Looking extends Pick<Parts, 'summary'> {
+  readonly metadata: Pick<MetadataCache, 'index' | 'shardCount' | 'shards'>
+  readonly placement: { readonly heartbeatMs: number }
+}
+
+export function lookAt(
+  { summary, metadata, placement }: Looking,
   status: placementApi.StatusReply | undefined,
   disks: readonly string[],
 ): Look {
   const { clusterId, health, reasons, brokers } = summary()
   // Only the leader gets reports.
   const reports = status?.role === 'leader' ? status.reports : undefined
-  const silent = new Set(reports?.filter(({ ageMs }) => ageMs > SILENT_MS).map((one) => one.nodeId))
+  // The production preset has as long between two heartbeats.
+  const silentMs = Math.max(SILENT_MS, 2 * placement.heartbeatMs)
+  const silent = new Set(reports?.filter(({ ageMs }) => ageMs > silentMs).map((one) => one.nodeId))
   const state = ({ node, ...rest }: ClusterSummary['brokers'][number]): BrokerState['state'] =>
     silent.has(node) ? 'silent' : rest.state
   const dropped = droppedShards(metadata, reports ?? [])
   const more = [
     ...(dropped.size > 0 ? [`${dropped.size} shards are not served by their owners`] : []),
     ...Array.from(silent, (node) => `${node} does not answer`),
-    ...(status === undefined || status.hasQuorum ? [] : ['the Placement Center has no quorum']),
+    ...placementTroubles(status),
     ...(status?.members ?? [])
       .filter(({ healthy }) => healthy === false)
       .map(({ nodeId }) => `${nodeId} does not follow its leader`),
@@ -143,7 +151,7 @@ function lookAt(
   const overview: Overview = {
     clusterId,
     health: health === 'healthy' && more.length > 0 ? 'degraded' : health,
-    reasons: [...reasons, ...more],
+    reasons: [...new Set([...reasons, ...more])],
     placement: status && placementState(status),
     brokers: brokers.map((broker) => {
       const { node, version, shards, endpoints } = broker
@@ -151,7 +159,14 @@ function lookAt(
     }),
     shards: ownersOf(metadata, dropped),
   }
-  return { overview, reports, metadataIndex: metadata.index }
+  return { overview, reports, silentMs, metadataIndex: metadata.index }
+}
+
+/** Only the leader can tell that all is well. */
+function placementTroubles(status: placementApi.StatusReply | undefined): readonly string[] {
+  if (status === undefined) return ['the Placement Center does not answer this broker']
+  if (!status.hasQuorum) return ['the Placement Center has no quorum']
+  return status.role === 'leader' ? [] : ['the leader of the Placement Center does not answer']
 }
 
 function placementState({
@@ -170,7 +185,7 @@ function placementState({
 
 /** Shards that the metadata calls open, but that their owner's last heartbeat did not list. */
 function droppedShards(
-  metadata: MetadataCache,
+  metadata: Looking['metadata'],
   reports: readonly placementApi.NodeReport[],
 ): ReadonlySet<number> {
   const served = new Map(
@@ -185,7 +200,7 @@ function droppedShards(
   return new Set(dropped.map(({ shard }) => shard))
 }
 
-function ownersOf(metadata: MetadataCache, dropped: ReadonlySet<number>): readonly string[] {
+function ownersOf(metadata: Looking['metadata'], dropped: ReadonlySet<number>): readonly string[] {
   const owners: string[] = Array.from({ length: metadata.shardCount }, () => '')
   for (const { shard, owner, opened } of metadata.shards()) {
     owners[shard] = (opened && !dropped.has(shard)) || owner === '' ? owner : `~${owner}`

@@ -55,6 +55,7 @@ export function follow(): void {
   on<ClusterEvent[]>('events', (more) => {
     events.value = [...(isAnew ? [] : events.value), ...more].slice(-EVENTS_MAX)
     isAnew = false
+    changes++
   })
   opened.addEventListener('error', () => {
     // A broker also ends the stream of a sign-in that is over.

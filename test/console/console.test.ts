@@ -182,16 +182,20 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByRole('button', { name: 'Change it' }).waitFor({ state: 'detached' })
   })
 
-  test('a list is not asked for while nothing happens, and shows a client that comes elsewhere', async () => {
-    const { page } = await open('/clients')
+  test('pages ask nothing at rest, and show a client, a subscription and a fault from elsewhere', async () => {
+    const paths = ['/clients', '/clients/dashboard', '/groups', '/break-it']
+    const pages = await Promise.all(paths.map(async (path) => (await open(path)).page))
+    const [list, client, , breakIt] = pages
     let askedAtMs = Date.now()
-    page.on('request', (request) => {
-      if (request.url().includes('/api/v1/clients')) askedAtMs = Date.now()
-    })
-    await vi.waitUntil(() => Date.now() - askedAtMs > 4_000, { timeout: 60_000 })
+    for (const page of pages) page.on('request', () => (askedAtMs = Date.now()))
+    // Longer than a page waits for its last question.
+    await vi.waitUntil(() => Date.now() - askedAtMs > 6_500, { timeout: 60_000 })
+    await clients[0]?.mqtt.subscribeAsync('added/later')
+    await client?.getByRole('link', { name: 'added/later' }).waitFor({ timeout: 20_000 })
     clients.push(await connect(cluster.mqttPort(3), { clientId: 'latecomer' }))
-    // Sooner than the page would ask by itself.
-    await page.getByRole('link', { name: 'latecomer' }).waitFor({ timeout: 20_000 })
+    await list?.getByRole('link', { name: 'latecomer' }).waitFor()
+    await cluster.robust('cluster', 'net', '--from', 'broker-3', '--delay', '1ms')
+    await breakIt?.getByRole('button', { name: 'Heal every link' }).click()
   })
 
   test('pages of queues ask nothing at rest, and show a lease that begins and ends', async () => {

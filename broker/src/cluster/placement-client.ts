@@ -171,6 +171,10 @@ export class PlacementClient {
     return reply
   }
 
+  get heartbeatMs(): number {
+    return this.#heartbeatMs
+  }
+
   /** One try at every node. The replies of those that answer; it never rejects. */
   async askEach<T>(invoke: Invoke<T>): Promise<T[]> {
     const asked = this.#stopped ? [] : this.#addresses.map((each) => this.#callAt(each, invoke))

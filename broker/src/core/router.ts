@@ -67,6 +67,8 @@ interface GroupEntry {
 }
 
 export class Router {
+  /** Counts live subscriptions that came, went or were replaced. */
+  changes = 0
   /** Live subscriptions of the broker itself, which are not counted with those of clients. */
   #ownSubscriptions = 0
   readonly #live = new FilterIndex<LiveSubscription>(({ subscriber }) => subscriber.name)
@@ -148,6 +150,7 @@ export class Router {
   /** True: the filter is new on this broker, so the peers must hear of it. */
   subscribe(subscription: LiveSubscription): boolean {
     const result = this.#live.add(subscription.filter, subscription)
+    this.changes++
     this.#forgetRoutes()
     return result === 'first'
   }
@@ -157,6 +160,7 @@ export class Router {
     // A later connection of the same name may have subscribed again in the meantime: its entry stays.
     if (this.#live.get(filter, subscriber.name)?.subscriber !== subscriber) return false
     const result = this.#live.remove(filter, subscriber.name)
+    this.changes++
     this.#forgetRoutes()
     return result === 'last'
   }

@@ -10,6 +10,7 @@ const AT_REST = {
   metadataIndex: 7,
   commitNumber: 3,
   queueChanges: 0,
+  readerChanges: 0,
   connections: 2,
   opened: 5,
   messagesIn: 9,
@@ -20,9 +21,22 @@ const AT_REST = {
 }
 
 function lookOf(now: typeof AT_REST): Look {
-  const { metadataIndex, commitNumber, queueChanges, cpuFraction, health, hasReports, ...totals } =
-    now
-  const report = { cpuFraction, shards: [{ commitNumber, queueChanges }], protocols: [totals] }
+  const {
+    metadataIndex,
+    commitNumber,
+    queueChanges,
+    cpuFraction,
+    health,
+    hasReports,
+    readerChanges,
+    ...totals
+  } = now
+  const report = {
+    cpuFraction,
+    readerChanges,
+    shards: [{ commitNumber, queueChanges }],
+    protocols: [totals],
+  }
   return {
     overview: {
       clusterId: 'c',
@@ -43,6 +57,7 @@ test.each([
   [{ metadataIndex: 8 }, 1],
   [{ commitNumber: 4 }, 1],
   [{ queueChanges: 1 }, 1],
+  [{ readerChanges: 1 }, 1],
   [{ connections: 1 }, 1],
   [{ opened: 6 }, 1],
   [{ messagesIn: 10 }, 1],

@@ -11,6 +11,8 @@ export interface Look {
   readonly overview: Overview
   /** Undefined: the Placement Center does not answer. */
   readonly reports: readonly placement.NodeReport[] | undefined
+  /** A broker whose report is older counts as silent. */
+  readonly silentMs?: number
   /** Index of the metadata that this broker answers by. */
   readonly metadataIndex: number
 }
@@ -69,14 +71,14 @@ export class OverviewFeed {
     this.#isLooking = true
     try {
       const look = await this.#port.look()
-      const { overview, reports } = look
+      const { overview, reports, silentMs } = look
       const state = stateOf(look)
       if (state === undefined || state !== this.#state) this.#tell(CHANGED)
       this.#state = state
       const frame = frameOf('overview', overview)
       if (frame !== this.#overview) this.#tell(frame)
       this.#overview = frame
-      if (reports !== undefined) this.#sample(this.#rates.sample(reports, Date.now()))
+      if (reports !== undefined) this.#sample(this.#rates.sample(reports, Date.now(), silentMs))
     } finally {
       this.#isLooking = false
     }
@@ -106,11 +108,12 @@ export class OverviewFeed {
   }
 }
 
-/** A text that changes with the metadata, with every commit, connection, message and count of a queue. Undefined: nobody can tell. */
+/** A text that changes with the metadata, with every commit, connection, subscription, member of a group, message and count of a queue. Undefined: nobody can tell. */
 function stateOf({ overview, reports, metadataIndex }: Look): string | undefined {
   if (reports === undefined || overview.health !== 'healthy') return undefined
   const counts = reports.map(({ report }) => [
     report?.protocols,
+    report?.readerChanges,
     report?.shards.map(({ commitNumber, queueChanges = 0 }) => commitNumber + queueChanges),
   ])
   return JSON.stringify([metadataIndex, counts])

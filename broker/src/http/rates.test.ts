@@ -1,6 +1,6 @@
 import type { placement } from '@robust/proto'
 import { expect, test } from 'vitest'
-import { Rates, SILENT_MS } from './rates.ts'
+import { Rates } from './rates.ts'
 
 function report(nodeId: string, ageMs: number, messagesIn: number): placement.NodeReport {
   const totals = {
@@ -40,5 +40,5 @@ test('Rates counts a process that began anew from nothing', () => {
 
 test('Rates leaves out brokers that are silent', () => {
   const rates = new Rates()
-  expect(rates.sample([report('a', SILENT_MS + 1, 5)], 9_000)).toMatchObject({ brokers: {} })
+  expect(rates.sample([report('a', 2_001, 5)], 9_000, 2_000)).toMatchObject({ brokers: {} })
 })

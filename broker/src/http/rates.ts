@@ -2,9 +2,6 @@
 import type { BrokerLoad, ProtocolRates, Sample } from '@robust/console'
 import type { placement } from '@robust/proto'
 
-/** A broker whose heartbeats have stopped for so long does nothing for its clients. */
-export const SILENT_MS = 2_000
-
 interface Known {
   readonly reportedMs: number
   readonly totals: ReadonlyMap<string, placement.ProtocolTotals>
@@ -18,13 +15,13 @@ const SAME_MS = 100
 export class Rates {
   #known = new Map<string, Known>()
 
-  /** `nowMs`: wall clock. */
-  sample(reports: readonly placement.NodeReport[], nowMs: number): Sample {
+  /** `nowMs`: wall clock. Reports that are older than `silentMs` do not count. */
+  sample(reports: readonly placement.NodeReport[], nowMs: number, silentMs = Infinity): Sample {
     const protocols: Record<string, ProtocolRates> = {}
     const brokers: Record<string, BrokerLoad> = {}
     const now = new Map<string, Known>()
     for (const { nodeId, ageMs, report } of reports) {
-      if (report === undefined || ageMs > SILENT_MS) continue
+      if (report === undefined || ageMs > silentMs) continue
       const known = ratesOf(report.protocols, nowMs - ageMs, this.#known.get(nodeId))
       now.set(nodeId, known)
       let own = NOTHING

@@ -11,6 +11,8 @@ export interface Load {
   readonly bytesIn: number
   readonly bytesOut: number
   readonly clientsMoved: number
+  /** Subscriptions and members of groups that came or went. */
+  readonly readerChanges?: number
   readonly throttled: boolean
   readonly shards: readonly ShardCounters[]
   readonly protocols: readonly placement.ProtocolTotals[]
@@ -61,6 +63,7 @@ export function createRuntimeReport(
       throttled: newest.throttled,
       clientsMoved: newest.clientsMoved,
       suspect: newest.suspect,
+      readerChanges: newest.readerChanges,
       protocols: [...newest.protocols],
     }
   }

@@ -4,7 +4,7 @@ import type { ChaosState, LoadState, LocalNode, LocalState } from '../../src/ans
 import { events, otherConsoles, overview } from '../live.ts'
 import { act } from '../parts/notice.tsx'
 import { Badge, Card, Head } from '../parts/pieces.tsx'
-import { usePolled } from '../parts/polled.ts'
+import { FOR_EVER, usePolled } from '../parts/polled.ts'
 import { Shards } from '../parts/shards.tsx'
 import { Stories } from '../parts/stories.tsx'
 import { ask, named, visitor } from '../request.ts'
@@ -19,8 +19,15 @@ const ROLES: Readonly<Record<string, string>> = {
 }
 const MOVE_MS = 1_500
 
-/** The stream knows nothing of the supervisor. */
-const SUPERVISOR = { everyMs: 500, holdsMs: () => 0 }
+/** The stream tells that something was begun or broken, but not how a load or a scenario goes on. */
+const SUPERVISOR = {
+  everyMs: 500,
+  holdsMs: ({ load, chaos }: LocalState, isRepeat: boolean) => {
+    if (load.isRunning || load.waiting > load.lost || chaos.isRunning) return 0
+    // An action is told before it is done.
+    return isRepeat ? FOR_EVER : 1_000
+  },
+}
 
 export function BreakItPage() {
   const { data, error, again } = usePolled<LocalState>('local', SUPERVISOR)

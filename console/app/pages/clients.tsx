@@ -3,7 +3,7 @@ import { useLocation, useRoute } from 'preact-iso'
 import { events } from '../live.ts'
 import { act, confirmed } from '../parts/notice.tsx'
 import { BrokerName, Card, Fact, Facts, Head, Time, TryIt } from '../parts/pieces.tsx'
-import { SELDOM, usePaged, usePolled } from '../parts/polled.ts'
+import { ONCE_MORE, usePaged, usePolled } from '../parts/polled.ts'
 import { Stories } from '../parts/stories.tsx'
 import { List, Table } from '../parts/table.tsx'
 import { ask, named, query, visitor } from '../request.ts'
@@ -36,7 +36,7 @@ interface ClientState {
 }
 
 export function ClientsPage() {
-  const list = usePaged<Client>('clients', SELDOM)
+  const list = usePaged<Client>('clients', ONCE_MORE)
   return (
     <>
       <Head title="Clients" />
@@ -72,7 +72,7 @@ export function ClientsPage() {
 export function ClientPage() {
   const clientId = useRoute().params['clientId'] ?? ''
   const { route } = useLocation()
-  const { data, error } = usePolled<ClientState>(`clients/${named(clientId)}`, SELDOM)
+  const { data, error } = usePolled<ClientState>(`clients/${named(clientId)}`, ONCE_MORE)
   const end = (kind: 'clients' | 'sessions', text: string): void =>
     confirmed({
       text,
@@ -193,7 +193,7 @@ function Departures({
 }) {
   const path = `departures${query({ filter, limit: isExact ? 500 : 20 })}`
   const { data } = usePolled<{ readonly items: readonly Departure[] }>(path, {
-    ...SELDOM,
+    ...ONCE_MORE,
     everyMs: 6_000,
   })
   const rows = data?.items.filter(({ clientId }) => !isExact || clientId === filter) ?? []

@@ -5,13 +5,13 @@ import type { GroupState, GroupSummary, Page } from '../../src/answers.ts'
 import { Chart } from '../parts/chart.tsx'
 import { act } from '../parts/notice.tsx'
 import { Badge, Card, Fact, Facts, Head, TryIt } from '../parts/pieces.tsx'
-import { SELDOM, usePaged, usePolled } from '../parts/polled.ts'
+import { ONCE_MORE, usePaged, usePolled } from '../parts/polled.ts'
 import { List, Table } from '../parts/table.tsx'
 import { ask, named, visitor } from '../request.ts'
 import { whole } from '../words.ts'
 
 export function GroupsPage() {
-  const list = usePaged<GroupSummary & { readonly node: string }>('groups', SELDOM)
+  const list = usePaged<GroupSummary & { readonly node: string }>('groups', ONCE_MORE)
   return (
     <>
       <Head title="Groups" />
@@ -52,7 +52,8 @@ function lagOf({ offset, endOffset }: Offset): number | null {
 }
 
 /** A group that balances anew writes nothing until it is done. */
-const untilNextLook = ({ members }: GroupState) => (members === 0 ? SELDOM.holdsMs() : 5_000)
+const untilNextLook = (group: GroupState, isRepeat: boolean) =>
+  group.state.endsWith('Rebalance') ? 0 : ONCE_MORE.holdsMs(group, isRepeat)
 
 export function GroupPage() {
   const name = useRoute().params['name'] ?? ''

@@ -15,13 +15,18 @@ export interface Polled<T> {
 export interface Pace<T> {
   /** The least time from an answer to the next question. */
   readonly everyMs?: number
-  /** How long an answer holds while the stream tells of no change; absent: for ever. It must be the same function each time. */
-  readonly holdsMs?: (data: T) => number
+  /**
+   * How long an answer holds while the stream tells of no change; absent: for ever. `isRepeat`: it has told of none since the
+   * answer before. It must be the same function each time.
+   */
+  readonly holdsMs?: (data: T, isRepeat: boolean) => number
 }
 
-/** Members of groups and subscriptions of clean sessions come and go without a word of the stream. */
-export const SELDOM = { holdsMs: () => 30_000 }
 export const FOR_EVER = Number.POSITIVE_INFINITY
+/** The stream tells of a connection before its client has a name, and of a member before its group has settled. */
+export const ONCE_MORE = {
+  holdsMs: (_: unknown, isRepeat: boolean) => (isRepeat ? FOR_EVER : 5_000),
+}
 const LOOK_MS = 250
 
 /** The answer of another path is never shown. Hidden pages ask nothing. */
@@ -42,10 +47,11 @@ export function usePolled<T>(
       const isKnown = version === clusterVersion() && performance.now() < holdsUntilMs
       const isDue = !document.hidden && !isKnown
       if (isDue) {
+        const isRepeat = version === clusterVersion()
         version = clusterVersion()
         await ask<T>(path, { signal: end.signal }).then(
           (data) => {
-            holdsUntilMs = performance.now() + (holdsMs?.(data) ?? FOR_EVER)
+            holdsUntilMs = performance.now() + (holdsMs?.(data, isRepeat) ?? FOR_EVER)
             setFound({ path, data })
           },
           ({ message: error, status }: RequestError) => {

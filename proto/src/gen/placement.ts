@@ -98,6 +98,8 @@ export interface RuntimeReport {
   /** who tries passwords at the broker, in words; empty: nobody has for a while */
   suspect: string;
   protocols: ProtocolTotals[];
+  /** grows when a subscription or a member of a group comes or goes, also without a commit */
+  readerChanges?: number | undefined;
 }
 
 /** Messages since the process began: whoever compares two reports has the exact rate between them. */
@@ -1187,6 +1189,9 @@ export const RuntimeReport: MessageFns<RuntimeReport> = {
     for (const v of message.protocols) {
       ProtocolTotals.encode(v!, writer.uint32(122).fork()).join();
     }
+    if (message.readerChanges !== undefined) {
+      writer.uint32(128).uint64(message.readerChanges);
+    }
     return writer;
   },
 
@@ -1323,6 +1328,14 @@ export const RuntimeReport: MessageFns<RuntimeReport> = {
             message.protocols.push(ProtocolTotals.decode(reader, reader.uint32()));
             continue;
           }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.readerChanges = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1355,6 +1368,7 @@ export const RuntimeReport: MessageFns<RuntimeReport> = {
     message.clientsMoved = object.clientsMoved ?? 0;
     message.suspect = object.suspect ?? "";
     message.protocols = object.protocols?.map((e) => ProtocolTotals.fromPartial(e)) || [];
+    message.readerChanges = object.readerChanges ?? undefined;
     return message;
   },
 };

@@ -171,6 +171,10 @@ export class KafkaServer implements ProtocolServer {
     return this.#connections.size
   }
 
+  get memberChanges(): number {
+    return this.#tenants.all().reduce((sum, { coordinator }) => sum + coordinator.memberChanges, 0)
+  }
+
   /** Rejects with ListenError; what was opened before is closed again. */
   async start(): Promise<readonly ListeningEndpoint[]> {
     const { host, ports } = this.#options.listenOptions

@@ -140,6 +140,8 @@ export interface ProtocolServer {
   administer?(call: AdministrationCall): Promise<AdministrationAnswer>
   /** Absent: the protocol has no groups of consumers. */
   readonly groups?: GroupAdministration
+  /** Counts members of those groups that came or went. */
+  readonly memberChanges?: number
 }
 
 /** The log of a protocol. Every warning and error carries `errId`. */

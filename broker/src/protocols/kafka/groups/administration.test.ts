@@ -102,3 +102,14 @@ test('what is coordinated elsewhere is not answered', async () => {
   expect(await groups.delete('g')).toBeUndefined()
   expect(await groups.offsetForTime({ topic: 'orders', partition: 0 }, 0)).toBeUndefined()
 })
+
+test('a member that comes or goes is counted, so that pages need not ask', async () => {
+  const { coordinator } = bench.services
+  await member()
+  const joined = coordinator.memberChanges
+  expect(joined).toBeGreaterThan(0)
+  await bench.logs.clock.advance(5_000)
+  expect(coordinator.memberChanges).toBe(joined)
+  await bench.logs.clock.advance(6_000)
+  expect(coordinator.memberChanges).toBeGreaterThan(joined)
+})

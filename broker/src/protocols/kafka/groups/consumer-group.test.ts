@@ -45,7 +45,7 @@ function begun(): ConsumerGroup {
     {
       clock,
       topics: catalogue,
-      room: new GroupBudget({ bytes: 0 }),
+      room: new GroupBudget({ bytes: 0, changes: 0 }),
       sessionMs: () => SESSION_MS,
       intervalMs: () => 0,
       onClassicOnly: () => undefined,

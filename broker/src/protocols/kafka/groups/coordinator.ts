@@ -28,7 +28,7 @@ export class Coordinator {
   readonly #options: CoordinatorOptions
   readonly #groups = new Map<string, Known>()
   /** Memory that members take. */
-  readonly #memory: GroupsMemory = { bytes: 0 }
+  readonly #memory: GroupsMemory = { bytes: 0, changes: 0 }
   #timer: Timer | undefined
 
   constructor(options: CoordinatorOptions) {
@@ -46,6 +46,10 @@ export class Coordinator {
   stop(): void {
     this.#timer?.cancel()
     for (const [name, known] of this.#groups) this.#leave(name, known)
+  }
+
+  get memberChanges(): number {
+    return this.#memory.changes
   }
 
   newMemberId(name: string): string {

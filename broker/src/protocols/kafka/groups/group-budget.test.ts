@@ -4,7 +4,7 @@ import { GROUP_BYTES_MAX, GROUPS_BYTES_MAX } from '../limits.ts'
 import { GroupBudget } from './group-budget.ts'
 
 test('GroupBudget has a bound for a group, and for all of a broker until some go', () => {
-  const all = { bytes: 0 }
+  const all = { bytes: 0, changes: 0 }
   const rooms = Array.from(
     { length: GROUPS_BYTES_MAX / GROUP_BYTES_MAX },
     () => new GroupBudget(all),

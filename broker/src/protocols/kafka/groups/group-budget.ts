@@ -8,6 +8,8 @@ import { GROUP_BYTES_MAX, GROUPS_BYTES_MAX } from '../limits.ts'
 /** Memory of all groups of a broker. */
 export interface GroupsMemory {
   bytes: number
+  /** How often that has changed, as it does when a member comes or goes. */
+  changes: number
 }
 
 export class GroupBudget {
@@ -33,6 +35,7 @@ export class GroupBudget {
     this.#taken.set(memberId, bytes)
     this.#bytes += more
     this.#all.bytes += more
+    if (more !== 0) this.#all.changes++
   }
 
   free(memberId: string): void {

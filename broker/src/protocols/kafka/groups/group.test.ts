@@ -32,7 +32,7 @@ function begun(): Group {
     if (isKept) stored = JSON.parse(JSON.stringify(state)) as StoredGroup
     return Promise.resolve(isKept ? ERROR.NONE : ERROR.NOT_COORDINATOR)
   }
-  const room = new GroupBudget({ bytes: 0 })
+  const room = new GroupBudget({ bytes: 0, changes: 0 })
   return new Group({ clock, newMemberId: () => `m${++members}`, room, save }, stored)
 }
 
