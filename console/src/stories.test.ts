@@ -96,3 +96,31 @@ test('storiesOf tells new brokers from those that come back, and when all was ba
 test('storiesOf leaves out no event that it does not know', () => {
   expect(told([1, 'Novelty', 'x', 'something new'])).toEqual(['x: something new'])
 })
+
+test('storiesOf tells a drain as one story, and its end as another', () => {
+  const begun: Short = [1_000, 'NodeDraining', 'broker-3', 'asked by the operator', [1, 2]]
+  expect(told(begun)).toEqual(['broker-3 is being drained (asked by the operator)'])
+  expect(
+    told(
+      begun,
+      [1_010, 'ShardsMoving', 'broker-3', 'which is draining', [1, 2]],
+      [1_100, 'ShardsOpened', 'broker-1', '', [1]],
+      [1_400, 'NodeDrained', 'broker-3', 'it owns no shard any more'],
+      [1_450, 'ShardsOpened', 'broker-2', '', [2]],
+      [3_000, 'NodeUndrained', 'broker-3', 'asked by the operator'],
+      [3_100, 'ShardsOpened', 'broker-3', '', [2]],
+    ),
+  ).toEqual([
+    'broker-3 was drained (asked by the operator); it gave up its 2 shards in 400 ms',
+    'broker-3 takes clients and shards again (asked by the operator)',
+    '1 shard was opened by broker-3',
+  ])
+})
+
+test.each([
+  ['MemberAdded', 'as a learner at a:1', 'p has joined the Placement Center, as a learner at a:1'],
+  ['MemberPromoted', 'as asked for', 'p votes in the Placement Center now'],
+  ['MemberRemoved', 'as asked for', 'p was removed from the Placement Center'],
+])('storiesOf says what %s is', (kind, reason, text) => {
+  expect(told([1_000, kind, 'p', reason])).toEqual([text])
+})

@@ -47,6 +47,16 @@ function tell(event: ClusterEvent, around: Around): Told {
       return removal(event, around)
     case 'NodeRegistered':
       return arrival(event, around)
+    case 'NodeDraining':
+      return drain(event, around)
+    case 'NodeUndrained':
+      return plain(event, `${subject} takes clients and shards again (${reason})`)
+    case 'MemberAdded':
+      return plain(event, `${subject} has joined the Placement Center, ${reason}`)
+    case 'MemberPromoted':
+      return plain(event, `${subject} votes in the Placement Center now`)
+    case 'MemberRemoved':
+      return plain(event, `${subject} was removed from the Placement Center`)
     case 'ShardsReleased':
       return isLeaving(event, around) ? undefined : moves(event, around)
     case 'ShardsMoving':
@@ -166,6 +176,32 @@ function arrival(event: ClusterEvent, { before, after }: Around): Told {
   return { tone: 'good', text, events: [event, ...parts] }
 }
 
+/** A broker that is emptied, with the moves of its shards. */
+function drain(event: ClusterEvent, { after }: Around): Told {
+  const { subject, reason, shards, timeMs } = event
+  const drained = after.find((next) => next.subject === subject && next.kind.startsWith('Node'))
+  if (drained?.kind !== 'NodeDrained')
+    return plain(event, `${subject} is being drained (${reason})`)
+  // Its last shards are opened when it has given them up.
+  const end = after.findIndex(
+    (next) =>
+      next.sequence > drained.sequence &&
+      (next.kind.startsWith('Node') || next.timeMs - drained.timeMs > TOGETHER_MS),
+  )
+  const isMove = (next: ClusterEvent): boolean =>
+    /^Shards(Mov|Grant|Releas|Open)/.test(next.kind) &&
+    next.shards.every((one) => shards.includes(one))
+  const parts = after
+    .slice(0, end < 0 ? undefined : end)
+    .filter((next) => next === drained || isMove(next))
+  const what = `it gave up its ${count(shards.length, 'shard')} in ${seconds(drained.timeMs - timeMs)}`
+  return {
+    tone: 'plain',
+    text: `${subject} was drained (${reason}); ${what}`,
+    events: [event, ...parts],
+  }
+}
+
 /** Shards that changed their owners for another reason. */
 function moves(event: ClusterEvent, { after, told }: Around): Told {
   const parts = [event]
@@ -181,7 +217,9 @@ function moves(event: ClusterEvent, { after, told }: Around): Told {
     parts.flatMap(({ kind, subject }) => (kind === 'ShardsOpened' ? [subject] : [])),
   )
   const by = brokers.size === 0 ? '' : ` by ${listed(brokers)}`
-  const verb = opened.size === 0 ? 'change their owners' : `were opened${by}`
+  const [moving, were] =
+    number === 1 ? ['changes its owner', 'was'] : ['change their owners', 'were']
+  const verb = opened.size === 0 ? moving : `${were} opened${by}`
   return { tone: 'plain', text: `${count(number, 'shard')} ${verb}`, events: parts }
 }
 
