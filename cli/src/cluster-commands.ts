@@ -17,6 +17,7 @@ export type Act = (
 export interface Wiring {
   readonly act: Act
   readonly isTerminal: boolean
+  readonly rows: () => number | undefined
 }
 
 interface Common {
@@ -102,7 +103,7 @@ function addSupervise(cluster: Command, { act }: Wiring): void {
   )
 }
 
-function addLooks(cluster: Command, { act, isTerminal }: Wiring): void {
+function addLooks(cluster: Command, { act, isTerminal, rows }: Wiring): void {
   withCommon(cluster.command('status'))
     .description('nodes, roles, shards, load; exit code 0 healthy, 1 degraded, 2 critical')
     .option('-w, --watch', 'one live screen, until Ctrl-C')
@@ -110,7 +111,7 @@ function addLooks(cluster: Command, { act, isTerminal }: Wiring): void {
       act(options, async (context) => {
         const { clusterStatus, watchStatus } = await import('./commands/cluster-status.ts')
         return options.watch === true
-          ? watchStatus(context, { ...options, isTerminal })
+          ? watchStatus(context, { ...options, isTerminal, rows })
           : clusterStatus(context, options)
       }),
     )

@@ -77,7 +77,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'policy create': ["short --pattern '^orders' --set max-length=1000"],
   'policy describe': ['short'],
   'policy delete': ['short'],
-  'shovel create': ['old --from amqp://10.0.0.7 --queue orders --to-queue orders'],
+  'shovel create': ['old --from amqp://10.0.0.7 --queue jobs --to-queue jobs'],
   'shovel describe': ['old'],
   'shovel delete': ['old'],
   'binding create': ["events orders --key 'shop.#'"],
@@ -127,8 +127,25 @@ export function addExamples(command: Command, path: readonly string[] = []): voi
   for (const sub of command.commands) addExamples(sub, [...path, sub.name()])
   const words = path.join(' ')
   const examples = EXAMPLES[words] ?? plainExamples(command)
+  if (examples.length > 0) command.addHelpText('after', textOf(words, examples))
+}
+
+const STARTS: Readonly<Record<string, readonly string[]>> = {
+  server: ['', '--storage memory: --port-offset 10000'],
+  broker: ['--placement 127.0.0.1:1228 --storage robust://127.0.0.1:1778', '--config robust.yaml'],
+  placement: ['--data /var/lib/robust/placement', '--config robust.yaml'],
+  storage: ['--url leveldb:/var/lib/robust/storage', '--config robust.yaml'],
+  network: ['--http-port 7000 --front broker-1=9981:10041'],
+}
+
+/** These follow the help that a process prints by itself. */
+export function startExamples(role: string): string {
+  return `${textOf(`${role} start`, STARTS[role] ?? [])}\n`
+}
+
+function textOf(words: string, examples: readonly string[]): string {
   const lines = examples.map((rest) => `  robust ${words} ${rest}`.trimEnd())
-  if (lines.length > 0) command.addHelpText('after', `\nExamples:\n${lines.join('\n')}`)
+  return `\nExamples:\n${lines.join('\n')}`
 }
 
 export const EXAMPLE_COMMANDS = Object.keys(EXAMPLES)

@@ -49,6 +49,7 @@ const environment: Environment = {
   stderr: (text) => stderr.write(text),
   isTerminal: { stdout: stdout.isTTY === true, stderr: stderr.isTTY === true },
   columns: stdout.columns,
+  rows: () => stdout.rows,
   noColour: (env['NO_COLOR'] ?? '') !== '' || env['TERM'] === 'dumb',
   ci: (env['CI'] ?? '') !== '',
   command: commandOf(env['PATH'] ?? '', homedir()),

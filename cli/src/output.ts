@@ -240,7 +240,7 @@ export function wrapped(text: string, width: number): string[] {
 
 const COLOUR = new RegExp(`${String.fromCharCode(27)}\\[\\d+m`, 'g')
 
-function visibleLength(cell: string): number {
+export function visibleLength(cell: string): number {
   return cell.replace(COLOUR, '').length
 }
 

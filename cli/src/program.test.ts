@@ -64,6 +64,19 @@ describe('run', () => {
     expect(exit).toBe(64)
   })
 
+  test.each(['acl', 'tenant', 'binding', 'shovel create'])(
+    '%s --help fits 80 columns',
+    async (line) => {
+      const { stdout } = await robust(...line.split(' '), '--help')
+      expect(stdout.split('\n').filter(({ length }) => length > 80)).toEqual([])
+    },
+  )
+
+  test('a process that reads its own flags has examples too', async () => {
+    const { stdout } = await robust('server', 'start', '--help')
+    expect(stdout).toMatch(/--data DIR.*\nExamples:\n {2}robust server start\n/s)
+  })
+
   test.each(EXAMPLE_COMMANDS)(
     '%s --help has examples, with flags that there are',
     async (command) => {

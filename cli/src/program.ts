@@ -24,7 +24,7 @@ import {
   interrupted,
   usageError,
 } from './errors.ts'
-import { addExamples } from './examples.ts'
+import { addExamples, startExamples } from './examples.ts'
 import { exitCodes } from './exit-codes.ts'
 import { inTodaysWords } from './former-spellings.ts'
 import { addGroupCommands } from './group-commands.ts'
@@ -46,6 +46,8 @@ export interface Environment {
   readonly isTerminal: { readonly stdout: boolean; readonly stderr: boolean }
   /** The width of the terminal at stdout. */
   readonly columns?: number
+  /** Its height, which may change while a command runs. */
+  readonly rows?: () => number | undefined
   readonly noColour: boolean
   /** Whether no person is there. */
   readonly ci: boolean
@@ -70,10 +72,12 @@ export async function run(
   const args = commandFirst(given)
   try {
     const role = roleOf(args)
-    if (role !== undefined) return await runRole(role, await flagsOfStart(args), environment)
-    if (args[0] === 'server' && args[1] === 'start')
-      return await runServer(await flagsOfStart(args), environment)
-    return await runCommand(inTodaysWords(args), environment)
+    const isServer = args[0] === 'server' && args[1] === 'start'
+    if (role === undefined && !isServer) return await runCommand(inTodaysWords(args), environment)
+    const flags = (await flagsOfStart(args)).map((flag) => (flag === '-h' ? '--help' : flag))
+    const exit = await (role ? runRole(role, flags, environment) : runServer(flags, environment))
+    if (flags.includes('--help')) environment.stdout(startExamples(args[0] ?? ''))
+    return exit
   } catch (error) {
     return showError(args, environment, error)
   }
@@ -158,6 +162,7 @@ function createProgram(environment: Environment, setExit: (code: number) => void
     // Whoever calls rabbitmqctl gives it options of its own.
     .enablePositionalOptions()
     .exitOverride()
+    .configureHelp({ minWidthToWrap: 20 })
     .configureOutput({
       writeOut: environment.stdout,
       writeErr: environment.stderr,
@@ -181,7 +186,11 @@ function createProgram(environment: Environment, setExit: (code: number) => void
       context.output.status('')
     }
   }
-  const wiring = { act, isTerminal: environment.isTerminal.stdout }
+  const wiring = {
+    act,
+    isTerminal: environment.isTerminal.stdout,
+    rows: () => environment.rows?.(),
+  }
   program.commandsGroup('A cluster on this machine:')
   addTokenCommands(addClusterCommands(program, wiring), wiring)
   addChaosCommands(program, wiring)

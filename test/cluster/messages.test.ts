@@ -102,6 +102,13 @@ test('topic alter adds no partitions to a topic that RocketMQ has made for lite 
   expect(kept.code).toBe(0)
 })
 
+test('a context of a cluster of this machine needs no certificates to be named', async () => {
+  onTestFinished(() => cluster.robust('context', 'delete', 'same').then(() => undefined))
+  const added = await cluster.robust('context', 'add', 'same', `localhost:${1228 + cluster.offset}`)
+  expect(added).toMatchObject({ code: 0 })
+  expect(await cluster.robust('topic', 'list', '--name', 'same')).toMatchObject({ code: 0 })
+})
+
 test.each([
   [['sub', 'a/#', '--as', 'kafka'], "topic create NAME --capture 'a/#'"],
   [['pub', 'a/b', 'c', '--as', 'sqs'], "queue create NAME --bind 'a/b'"],

@@ -42,19 +42,26 @@ function findAddresses(
   for (const address of addresses) {
     if (!/^.+:\d+$/.test(address)) throw usageError(`--placement ${address} is not HOST:PORT`)
   }
-  const { store } = context
+  const meant = clusterAt(context, addresses)
+  if (meant === undefined) actBy(undefined)
+  else actFor(meant)
+  return addresses
+}
+
+/** The cluster that is known here and has one of the addresses. */
+export function clusterAt(
+  { store }: Context,
+  addresses: readonly string[],
+): ClusterState | undefined {
   const ours = store.list().flatMap((cluster) => store.read(cluster) ?? [])
   const named = addresses.map((address) => address.replace(/^localhost:/, '127.0.0.1:'))
   // The ports of a cluster that is down may be those of `server start` now.
-  const meant = ours
+  return ours
     .filter(
       ({ isElsewhere, nodes }) =>
         isElsewhere === true || nodes.some((node) => nodeState(node) !== 'stopped'),
     )
     .find((state) => placementOf(state).some((each) => named.includes(each)))
-  if (meant === undefined) actBy(undefined)
-  else actFor(meant)
-  return addresses
 }
 
 /** Commands reach a cluster of other machines by any member, also when the one that was named first is gone. */

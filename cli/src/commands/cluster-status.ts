@@ -14,7 +14,16 @@ import {
 } from '../cluster/view.ts'
 import { type Context, requireCluster } from '../context.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { harmless, LINE_WIDTH, type Paint, rate, sizeOf, table, wrapped } from '../output.ts'
+import {
+  harmless,
+  LINE_WIDTH,
+  type Paint,
+  rate,
+  sizeOf,
+  table,
+  visibleLength,
+  wrapped,
+} from '../output.ts'
 import { formatStories, newestEvents } from './cluster-events.ts'
 
 const exits: Readonly<Record<Health, number>> = {
@@ -41,6 +50,8 @@ export async function clusterStatus(context: Context, options: { name?: string }
 interface WatchOptions {
   readonly name?: string
   readonly isTerminal: boolean
+  /** The height of the terminal now. */
+  readonly rows: () => number | undefined
 }
 
 const WATCH_MS = 1_000
@@ -57,26 +68,46 @@ const SCREEN = {
 export async function watchStatus(context: Context, options: WatchOptions): Promise<number> {
   const { output, format, signal } = context
   const { isTerminal, name } = options
-  const show = (text: string): void =>
-    isTerminal
-      ? output.steer(`${SCREEN.home}${clearedLines(harmless(text, true))}${SCREEN.rest}\n`)
-      : output.print(text)
+  const show = (status: string, stories: readonly string[]): void => {
+    const size = { rows: options.rows() || Infinity, columns: output.columns ?? LINE_WIDTH }
+    const text = screenOf(status, stories, size)
+    if (isTerminal)
+      output.steer(`${SCREEN.home}${clearedLines(harmless(text, true))}${SCREEN.rest}`)
+    else output.print(text)
+  }
   if (isTerminal) output.steer(SCREEN.begin)
   try {
     while (!signal.aborted) {
       const state = requireCluster(context, name)
       const view = viewCluster(await askCluster(state))
       const stories = storiesOf(await newestEvents(placementOf(state))).slice(-STORIES)
-      const told =
-        stories.length === 0 ? '' : `\n\n${formatStories(stories, output.paint, output.columns)}`
+      const told = stories.map((story) => formatStories([story], output.paint, output.columns))
       if (format === 'json') output.print(JSON.stringify(view))
-      else show(formatView(view, output.paint, format === 'wide') + told)
+      else show(formatView(view, output.paint, format === 'wide'), told)
       await sleep(WATCH_MS, undefined, { signal }).catch(() => undefined)
     }
   } finally {
     if (isTerminal) output.steer(SCREEN.end)
   }
   return exitCodes.ok
+}
+
+/** A text that is higher than the terminal would push its first lines, with the health, out of it. */
+export function screenOf(
+  status: string,
+  stories: readonly string[],
+  { rows, columns }: { readonly rows: number; readonly columns: number },
+): string {
+  const fits = (lines: readonly string[]): boolean =>
+    lines.reduce((sum, line) => sum + Math.ceil((visibleLength(line) || 1) / columns), 0) <= rows
+  for (let first = 0; first < stories.length; first++) {
+    const text = `${status}\n\n${stories.slice(first).join('\n')}`
+    if (fits(text.split('\n'))) return text
+  }
+  const lines = status.split('\n')
+  if (fits(lines)) return status
+  const kept = lines.findLastIndex((_, at) => fits([...lines.slice(0, at), '']))
+  return [...lines.slice(0, kept), `(${lines.length - kept} more lines)`].join('\n')
 }
 
 /** Each line ends what was there before it. */

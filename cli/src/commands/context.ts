@@ -10,6 +10,7 @@ import { placementStatus } from '../clients.ts'
 import { makeFolder } from '../cluster/folders.ts'
 import { leaderStatus } from '../cluster/readiness.ts'
 import type { ClusterState } from '../cluster/state.ts'
+import { clusterAt } from '../cluster/target.ts'
 import { certificatesOf, OPERATOR } from '../cluster/topology.ts'
 import { type Context, clusterName, requireCluster } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
@@ -55,14 +56,13 @@ export async function addContext(
     throw usageError(`${given ?? 'nothing'} is not HOST:PORT[,HOST:PORT...]`)
   }
   const folder = store.folder(name)
-  const hasCertificates = options.certificates !== undefined || token !== undefined
+  const from = options.certificates ?? ownCertificates(clusterAt(context, addresses))
+  const hasCertificates = from !== undefined || token !== undefined
   const state = stateOf({ name, folder, addresses, hasCertificates }, options)
   const certificates = certificatesOf(state, OPERATOR)
   makeFolder(folder, 'state folder')
   if (token !== undefined) await enrollBy(token, OPERATOR, certificates)
-  else if (options.certificates !== undefined) {
-    await copyCertificates(options.certificates, certificates)
-  }
+  else if (from !== undefined) await copyCertificates(from, certificates)
   actFor(state)
   const found = await lookAt(addresses).catch((error: unknown) => {
     if (before === undefined) rmSync(folder, { recursive: true, force: true })
@@ -74,6 +74,12 @@ export async function addContext(
   store.select(name)
   output.print(`${name} is the current cluster: ${members.join(', ')}`)
   return exitCodes.ok
+}
+
+/** A cluster of this machine has made some for its operator. */
+function ownCertificates(state: ClusterState | undefined): string | undefined {
+  const isOurs = state?.internalTls === true && state.isElsewhere !== true
+  return isOurs ? certificatesOf(state, OPERATOR) : undefined
 }
 
 async function copyCertificates(from: string, to: string): Promise<void> {
@@ -129,6 +135,7 @@ async function lookAt(addresses: readonly string[]): Promise<placement.StatusRep
   throw new CliError('UNREACHABLE', {
     message: `no Placement Center node answers at ${addresses.join(', ')}`,
     cause: 'it is not there, or takes nobody without a certificate (--certificates, --join)',
+    hint: 'robust cluster token create --role operator on one of its machines, then --join TOKEN here',
     exit: exitCodes.unreachable,
   })
 }
