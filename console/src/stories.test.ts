@@ -124,3 +124,28 @@ test.each([
 ])('storiesOf says what %s is', (kind, reason, text) => {
   expect(told([1_000, kind, 'p', reason])).toEqual([text])
 })
+
+test.each([
+  ['ShardsNotOpened', 'b has not opened 2 shards in time, and is told again'],
+  ['ShardsNotReleased', 'b has not given up 2 shards in time, and is told again'],
+])('storiesOf says what a broker has not done: %s', (kind, text) => {
+  const stories = told(
+    [900, 'ShardsMoving', 'b', '', [1, 2]],
+    [1_000, kind, 'b', 'b was told', [1, 2]],
+  )
+  expect(stories).toEqual(['2 shards change their owners', text])
+})
+
+test('a broker that comes by a token has joined, and is not back', () => {
+  expect(
+    told(
+      [900, 'TokenCreated', 'f00', 'a token to join as broker was made'],
+      [1_000, 'NodeEnrolled', 'b', 'was let in as broker, by token f00'],
+      [2_000, 'NodeRegistered', 'b'],
+    ),
+  ).toEqual([
+    'A token to join as broker was made (f00)',
+    'b was let in as broker, by token f00',
+    'b has joined',
+  ])
+})

@@ -51,6 +51,10 @@ function tell(event: ClusterEvent, around: Around): Told {
       return drain(event, around)
     case 'NodeUndrained':
       return plain(event, `${subject} takes clients and shards again (${reason})`)
+    case 'TokenCreated':
+      return plain(event, `${sentence(reason)} (${subject})`)
+    case 'NodeEnrolled':
+      return plain(event, `${subject} ${reason}`)
     case 'MemberAdded':
       return plain(event, `${subject} has joined the Placement Center, ${reason}`)
     case 'MemberPromoted':
@@ -64,6 +68,10 @@ function tell(event: ClusterEvent, around: Around): Told {
     case 'ShardsOpened':
     case 'ShardsMoved':
       return moves(event, around)
+    case 'ShardsNotOpened':
+      return overdue(event, 'opened')
+    case 'ShardsNotReleased':
+      return overdue(event, 'given up')
     case 'ShardsBalanced':
       return undefined
     case 'ClusterCreated':
@@ -89,6 +97,12 @@ function tell(event: ClusterEvent, around: Around): Told {
 
 function plain(event: ClusterEvent, text: string): Told {
   return { tone: 'plain', text, events: [event] }
+}
+
+function overdue(event: ClusterEvent, done: string): Told {
+  const what = `${done} ${count(event.shards.length, 'shard')}`
+  const text = `${event.subject} has not ${what} in time, and is told again`
+  return { tone: 'bad', text, events: [event] }
 }
 
 /** A broker gives its shards back before it leaves: that is told with its leaving. */
@@ -157,7 +171,9 @@ function loss(event: ClusterEvent, after: readonly ClusterEvent[]): Pick<Story, 
 /** A broker that has come, with the moves until the shards were spread evenly again. */
 function arrival(event: ClusterEvent, { before, after }: Around): Told {
   const { subject, timeMs } = event
-  const isBack = before.some((known) => known.subject === subject && known.kind.startsWith('Node'))
+  const isBack = before.some(
+    (known) => known.subject === subject && /^Node(?!Enrolled)/.test(known.kind),
+  )
   const came = isBack ? 'is back' : 'has joined'
   const end = after.findIndex(
     (next) =>
@@ -207,7 +223,7 @@ function moves(event: ClusterEvent, { after, told }: Around): Told {
   const parts = [event]
   for (const next of after) {
     if (!next.kind.startsWith('Shards') || next.timeMs - event.timeMs > TOGETHER_MS) break
-    if (!told.has(next)) parts.push(next)
+    if (!told.has(next) && !next.kind.startsWith('ShardsNot')) parts.push(next)
   }
   const opened = new Set(
     parts.flatMap(({ kind, shards }) => (kind === 'ShardsOpened' ? shards : [])),

@@ -83,7 +83,11 @@ export async function disturb(context: Context, options: NetOptions): Promise<nu
     jitterMs: jitter,
     lossPercent: loss,
   }
-  report(context, await askNetwork(state, 'PUT /rules', [...rules, added]), undefined)
+  const all = await askNetwork(state, 'PUT /rules', [...rules, added])
+  const ends = [added.from, added.to].map((end) => (end === ANY ? 'every node' : end))
+  const how = `${delay} ms of delay, ${jitter} ms of jitter, ${loss}% loss`
+  await tell(state, `you disturbed the links from ${ends.join(' to ')}: ${how}`)
+  report(context, all, undefined)
   return exitCodes.ok
 }
 
