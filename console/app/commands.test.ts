@@ -1,6 +1,12 @@
 import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
-import { publishCommands, queueCommands, quoted, topicCommands } from './commands.ts'
+import {
+  followCommands,
+  publishCommands,
+  queueCommands,
+  quoted,
+  topicCommands,
+} from './commands.ts'
 
 const HERE = ['mqtt', 'kafka', 'http'].map((protocol, at) => {
   return { protocol, host: '127.0.0.1', port: 1_000 + at }
@@ -41,4 +47,16 @@ test('queueCommands has ours even when no protocol is offered', () => {
   expect(queueCommands('orders', [])).toEqual([
     { title: 'robust', text: 'robust queue receive orders' },
   ])
+})
+
+test('a plain name can be published to and followed by every protocol', () => {
+  const names = ['mqtt', 'kafka', 'amqp', 'rocketmq', 'sqs', 'http']
+  const all = names.map((protocol) => ({ protocol, host: 'h', port: 1 }))
+  const published = publishCommands({ address: 'orders', payload: '-1', retain: false }, all)
+  const followed = followCommands('orders', all)
+  for (const commands of [published, followed]) {
+    expect(commands.map(({ title }) => title.toLowerCase())).toEqual(names)
+  }
+  expect(published[4]?.text).toBe('robust pub --as sqs -- orders -1')
+  expect(followCommands('a/#', all).map(({ title }) => title)).toEqual(['MQTT', 'AMQP', 'HTTP'])
 })

@@ -46,6 +46,7 @@ export function publishCommands(
     command('AMQP', at(endpoints, 'amqp'), ({ host, port }) => {
       return `amqp-publish -u amqp://${host}:${port} -e amq.topic -r ${key} -b ${text}`
     }),
+    ours('pub', [address, payload], endpoints),
     command('HTTP', at(endpoints, 'http'), ({ host, port }) => {
       const body = quoted(JSON.stringify({ address, payload, retain }))
       return `curl http://${host}:${port}/api/v1/messages -H 'content-type: application/json' -d ${body}`
@@ -59,13 +60,32 @@ export function followCommands(filter: string, endpoints: readonly Endpoint[]): 
     command('MQTT', at(endpoints, 'mqtt'), ({ host, port }) => {
       return `mosquitto_sub -h ${host} -p ${port} -v -t ${quoted(filter)}`
     }),
+    command(
+      'Kafka',
+      KAFKA_NAME.test(filter) ? at(endpoints, 'kafka') : undefined,
+      ({ host, port }) => {
+        return `kcat -b ${host}:${port} -C -t ${filter} -o end`
+      },
+    ),
     command('AMQP', at(endpoints, 'amqp'), ({ host, port }) => {
       return `amqp-consume -u amqp://${host}:${port} -e amq.topic -r ${binding} cat`
     }),
+    ours('sub', [filter], endpoints),
     command('HTTP', at(endpoints, 'http'), ({ host, port }) => {
       return `curl -N 'http://${host}:${port}/api/v1/messages/live?filter=${encodeURIComponent(filter)}'`
     }),
   ].flat()
+}
+
+/** The programs of these two protocols need a topic or a queue first, which ours makes. */
+function ours(verb: 'pub' | 'sub', words: readonly string[], endpoints: readonly Endpoint[]) {
+  if (!/^[\w-]{1,80}$/.test(words[0] ?? '')) return []
+  const end = words.some((word) => word.startsWith('-')) ? ' --' : ''
+  return ['RocketMQ', 'SQS'].flatMap((title) =>
+    command(title, at(endpoints, title.toLowerCase()), ({ protocol }) => {
+      return `robust ${verb} --as ${protocol}${end} ${words.map(quoted).join(' ')}`
+    }),
+  )
 }
 
 export function topicCommands(name: string, endpoints: readonly Endpoint[]): readonly Command[] {

@@ -16,7 +16,27 @@ class FakeStream extends EventTarget {
   }
 }
 
+let tabs: FakeChannel
+
+class FakeChannel extends EventTarget {
+  readonly postMessage = vi.fn()
+
+  constructor() {
+    super()
+    tabs = this
+  }
+
+  close(): void {
+    this.postMessage.mockClear()
+  }
+}
+
+const tab = Object.assign(new EventTarget(), { hidden: false })
+
 beforeEach(() => {
+  tab.hidden = false
+  vi.stubGlobal('document', tab)
+  vi.stubGlobal('BroadcastChannel', FakeChannel)
   vi.useFakeTimers()
   vi.stubGlobal('EventSource', FakeStream)
   follow()
@@ -53,4 +73,20 @@ test('a page that nobody is signed in at has no stream, and blames no broker', (
   vi.advanceTimersByTime(5_000)
   expect(stream.close).toHaveBeenCalledOnce()
   expect(lostSince.value).toBeUndefined()
+})
+
+test('a hidden tab gives its connection up when another one follows, until it is looked at', () => {
+  expect(tabs.postMessage).toHaveBeenCalledOnce()
+  const first = stream
+  tabs.dispatchEvent(new Event('message'))
+  expect(first.close).not.toHaveBeenCalled()
+  tab.hidden = true
+  tabs.dispatchEvent(new Event('message'))
+  expect(first.close).toHaveBeenCalledOnce()
+  vi.advanceTimersByTime(60_000)
+  expect(stream).toBe(first)
+  expect(lostSince.value).toBeUndefined()
+  tab.hidden = false
+  tab.dispatchEvent(new Event('visibilitychange'))
+  expect(stream).not.toBe(first)
 })

@@ -16,6 +16,7 @@ export const events = signal<readonly ClusterEvent[]>([])
 export const lostSince = signal<number | undefined>(undefined)
 
 let stream: EventSource | undefined
+let tabs: BroadcastChannel | undefined
 let changes = 0
 let silence: ReturnType<typeof setTimeout> | undefined
 
@@ -28,6 +29,7 @@ export function clusterVersion(): number {
 export function follow(): void {
   stream?.close()
   expectMore()
+  takeTurn()
   const opened = new EventSource('/api/v1/stream')
   stream = opened
   const on = <T>(name: string, take: (data: T) => void): void =>
@@ -68,6 +70,30 @@ export function follow(): void {
 
 /** Nobody is signed in any more. */
 export function unfollow(): void {
+  tabs?.close()
+  tabs = undefined
+  document.removeEventListener('visibilitychange', resume)
+  rest()
+}
+
+/**
+ * A browser has six connections to a broker for all its tabs, so a sixth stream would stall them all. Hidden tabs leave theirs to
+ * the newest one, for which the broker keeps the last minutes.
+ */
+function takeTurn(): void {
+  if (tabs === undefined) {
+    tabs = new BroadcastChannel('stream')
+    tabs.addEventListener('message', () => document.hidden && rest())
+    document.addEventListener('visibilitychange', resume)
+  }
+  tabs.postMessage('follows')
+}
+
+function resume(): void {
+  if (!document.hidden && stream === undefined) follow()
+}
+
+function rest(): void {
   stream?.close()
   stream = undefined
   clearTimeout(silence)

@@ -4,6 +4,7 @@
  */
 import type { ShownMessage } from '@robust/console'
 import type { Message } from '../core/message.ts'
+import { NEUTRAL } from '../core/record.ts'
 import type { ConsolePort } from './ports.ts'
 import { base64, shownHeaders } from './shown-message.ts'
 
@@ -26,7 +27,9 @@ export class LiveMessages {
   take(message: Message): void {
     this.#passed++
     if (this.#messages.length >= TURN_MESSAGES_MAX) return
-    const { address, timestampMs: timeMs, protocol, retain, qos, payload } = message
+    const { address, timestampMs: timeMs, retain, qos, payload } = message
+    // Kafka's records and the console's own messages do not say who wrote them.
+    const protocol = message.protocol === NEUTRAL ? '' : message.protocol
     const headers = shownHeaders(this.#port.headersOf(message))
     this.#messages.push({ timeMs, address, protocol, retain, qos, headers, ...base64(payload) })
   }

@@ -35,6 +35,13 @@ interface ClientState {
   readonly subscriptions: readonly { readonly filter: string; readonly guarantee: number }[]
 }
 
+/** Connections of these protocols count requests and answers, not the messages in them. */
+const asksAndIsAnswered = ({ protocol }: Client) => /^(Kafka|RocketMQ|SQS)/.test(protocol)
+const inOf = (client: Client) =>
+  `${whole(client.messagesIn)}${asksAndIsAnswered(client) ? ' requests' : ''}`
+const outOf = (client: Client) =>
+  `${whole(client.messagesOut)}${asksAndIsAnswered(client) ? ' answers' : ''}`
+
 export function ClientsPage() {
   const list = usePaged<Client>('clients', ONCE_MORE)
   return (
@@ -60,8 +67,8 @@ export function ClientsPage() {
           { title: 'User', cell: ({ user }) => user || '–', isExtra: true },
           { title: 'Broker', cell: ({ node }) => <BrokerName name={node} />, isExtra: true },
           { title: 'Address', cell: ({ remote }) => remote, isExtra: true },
-          { title: 'In', cell: ({ messagesIn }) => whole(messagesIn), isNumber: true },
-          { title: 'Out', cell: ({ messagesOut }) => whole(messagesOut), isNumber: true },
+          { title: 'In', cell: inOf, isNumber: true },
+          { title: 'Out', cell: outOf, isNumber: true },
         ]}
       />
       <Departures filter={list.filter} />
@@ -138,8 +145,8 @@ function ClientFacts({ client, session }: ClientState) {
           <Fact title="Protocol">{client.protocol}</Fact>
           <Fact title="Address">{client.remote}</Fact>
           <Fact title="User">{client.user || '–'}</Fact>
-          <Fact title="Messages in">{whole(client.messagesIn)}</Fact>
-          <Fact title="Messages out">{whole(client.messagesOut)}</Fact>
+          <Fact title="In">{inOf(client)}</Fact>
+          <Fact title="Out">{outOf(client)}</Fact>
           <Fact title="Too slow for">{whole(client.dropped)}</Fact>
         </>
       )}
