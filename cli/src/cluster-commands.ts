@@ -188,7 +188,7 @@ function addChanges(cluster: Command, { act }: Wiring): void {
         return restartNode(context, node, options)
       }),
     )
-  withTimeout(cluster.command('drain'))
+  withCommon(cluster.command('drain'))
     .description('move all shards and clients away from a broker')
     .argument('<node>', 'a broker')
     .option(
@@ -196,7 +196,8 @@ function addChanges(cluster: Command, { act }: Wiring): void {
       '30s, 500ms, 2m: then shards are taken and clients closed',
       duration,
     )
-    .action((node: string, options: Common & { timeout: number; deadline?: number }) =>
+    .option('--timeout <time>', 'until it must be done (the deadline and 10s)', seconds('1s', '1h'))
+    .action((node: string, options: Common & { timeout?: number; deadline?: number }) =>
       act(options, async (context) => {
         const { drainNode } = await import('./commands/cluster-drain.ts')
         return drainNode(context, node, options)

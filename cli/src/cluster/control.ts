@@ -19,7 +19,7 @@ import { viewCluster } from './view.ts'
 
 const SECONDS = 60
 const DRAIN_MS = 5_000
-const DRAIN_SECONDS = 10
+const DRAIN_SECONDS = 15
 
 export function controlOf(given: Context, name: string): ClusterControl {
   const context = { ...given, output: silent }

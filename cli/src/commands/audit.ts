@@ -1,6 +1,6 @@
 /** `robust audit`: the audit logs of all Placement Center nodes as one, since each may have gaps. */
 import type { AuditEntry, placement } from '@robust/proto'
-import { askLeader, placementStatus } from '../clients.ts'
+import { askLeader, lookMs, placementStatus } from '../clients.ts'
 import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { exitCodes } from '../exit-codes.ts'
@@ -45,7 +45,7 @@ async function membersOf(known: readonly string[]) {
   const statuses = await Promise.all(known.map((address) => placementStatus(address)))
   const members = statuses.flatMap((status) => status?.members ?? [])
   const isMissed = (address: string) =>
-    members.some((member) => member.address === address && member.healthy === false)
+    members.some((member) => member.address === address && member.lastContactMs > lookMs)
   const away = known.filter((address, at) => statuses[at] === undefined && isMissed(address))
   const all = new Set([...known, ...members.map(({ address }) => address)])
   return { addresses: [...all].filter((address) => !away.includes(address)), away }

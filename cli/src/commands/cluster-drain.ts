@@ -31,7 +31,7 @@ interface Left {
 export async function drainNode(
   context: Context,
   wanted: string,
-  options: { name?: string; timeout: number; deadline?: number },
+  options: { name?: string; timeout?: number; deadline?: number },
 ): Promise<number> {
   const { output, format, command } = context
   const state = requireCluster(context, options.name)
@@ -40,7 +40,8 @@ export async function drainNode(
   const clients = (await leftAt(addresses, wanted))?.clients ?? 0
   const deadlineMs = options.deadline ?? (await usualDeadlineMs(addresses))
   const shards = await drainBroker(addresses, { nodeId: wanted, reason: REASON, deadlineMs })
-  const timeoutMs = Math.max(options.timeout * 1000, deadlineMs + AFTER_DEADLINE_MS)
+  const timeoutMs =
+    options.timeout === undefined ? deadlineMs + AFTER_DEADLINE_MS : options.timeout * 1000
   const end = performance.now() + timeoutMs
   for (let left: Left = { shards, clients: 1 }; left.shards + left.clients > 0; ) {
     throwIfInterrupted(context)
