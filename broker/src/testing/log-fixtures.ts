@@ -17,6 +17,7 @@ import type { PassedOver } from '../core/logs/passed-over.ts'
 import { ReadAhead } from '../core/logs/read-ahead.ts'
 import { TailCache } from '../core/logs/tail-cache.ts'
 import { TaskBudget } from '../core/logs/task-budget.ts'
+import type { Message } from '../core/message.ts'
 import { toKeyedRecord } from '../core/record.ts'
 import { ShardWriter } from '../core/shard-writer.ts'
 import { StoragePressure } from '../core/storage-pressure.ts'
@@ -37,6 +38,7 @@ export class LogBench {
     log.startsWith('topic/') ? this.policy : undefined
   /** Undefined: policies may change at any time. */
   revision: number | undefined
+  recordOf: (message: Message) => NewRecord = toKeyedRecord
   isMember = (): boolean => true
   #epoch = 0
   #shard: LogShard | undefined
@@ -75,7 +77,7 @@ export class LogBench {
       policyOf: (log) => this.policyOf(log),
       revision: () => this.revision,
       isDeleted: (log) => this.deleted.has(log),
-      recordOf: toKeyedRecord,
+      recordOf: (message) => this.recordOf(message),
       pressure: new StoragePressure({ clock: this.clock, level: () => this.level }),
       isMember: () => this.isMember(),
       onPassedOver: (passed) => this.passedOver.push(passed),

@@ -92,7 +92,7 @@ export class LogShard {
   ): void {
     const record = this.#options.recordOf(message)
     const append = (log: PartitionLog): void => {
-      const offset = log.append(record, done, message.token || stamp)
+      const offset = log.append(record, done, { token: message.token, stamp })
       // Below 0: the log has had it before.
       const isOwn = offset >= 0 && !cameByAddress(record)
       if (isOwn) this.onAppended?.(log, offset)

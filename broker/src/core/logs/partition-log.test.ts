@@ -1,5 +1,6 @@
 import { crc32c, decodeRecordBatch, encodeRecordBatch } from '@robust/storage-adapters'
 import { describe, expect, test, vi } from 'vitest'
+import { messageTo } from '../../testing/core-cluster.ts'
 import { batchOf, gzipped, LOG, LogBench, markerOf, recordOf } from '../../testing/log-fixtures.ts'
 import { newestRecord, offsetForTime } from './time-lookup.ts'
 
@@ -27,14 +28,31 @@ describe('PartitionLog', () => {
     // The commit is due before the record is staged, and is the owner's last.
     log.storeState()
     bench.writer.onCommit(() => bench.writer.abandon())
-    log.append(recordOf('c=3'), () => undefined, 'token')
+    log.append(recordOf('c=3'), () => undefined, { token: 'token' })
     log.deleteBefore(1)
     await bench.commit()
     await bench.own()
     const next = await bench.log()
-    next.append(recordOf('c=3'), () => undefined, 'token')
+    next.append(recordOf('c=3'), () => undefined, { token: 'token' })
     await bench.commit()
     expect(await bench.contents()).toEqual(['1:b=2', '2:c=3'])
+  })
+
+  test('a message with a token is known by its stamp too, which the next owner has although no record tells the token', async () => {
+    const bench = new LogBench()
+    const message = messageTo('a', '1', { token: 'token' })
+    const keep = async (number: number): Promise<void> => {
+      await bench.log()
+      bench.shard.keep({ log: LOG, stamp: { origin: 1, number } }, message, () => undefined)
+      await bench.commit()
+    }
+    bench.recordOf = () => recordOf('a=1')
+    await bench.own()
+    await keep(1)
+    await keep(2)
+    await bench.own()
+    await keep(1)
+    expect(await bench.contents()).toEqual(['0:a=1'])
   })
 
   test('append of records of one turn shares a batch; whole batches keep their place among them', async () => {

@@ -144,6 +144,14 @@ export interface LogReport {
   readonly bytesPerSecond: number
 }
 
+/** A publisher's repetition is known by the token, a broker's by the stamp. */
+interface Marks {
+  readonly token?: string
+  readonly stamp?: Stamp | undefined
+}
+
+const NO_MARKS: Marks = {}
+
 interface StoredState {
   /** Readers begin here or later; a batch may begin before it. */
   readonly startOffset: number
@@ -441,13 +449,16 @@ export class PartitionLog {
    * Records of one turn share a batch. `done` runs when the record is durable. Returns its offset; -1 when the log has had
    * the token or stamp: `done` runs when the first record with it is durable.
    */
-  append(record: NewRecord, done: (outcome: CommitOutcome) => void, mark?: string | Stamp): number {
-    const token = typeof mark === 'string' ? mark : ''
-    const stamp = typeof mark === 'object' ? mark : undefined
-    if (stamp === undefined ? token !== '' && this.#tokens.has(token) : this.#repeats.has(stamp)) {
-      this.stagePending()
-      this.#options.writer.onCommit(done)
-      return -1
+  append(
+    record: NewRecord,
+    done: (outcome: CommitOutcome) => void,
+    { token = '', stamp }: Marks = NO_MARKS,
+  ): number {
+    if (stamp !== undefined && this.#repeats.has(stamp)) return this.#repeated(done)
+    if (token !== '' && this.#tokens.has(token)) {
+      // The sender's range of stamps gets no gap.
+      if (stamp !== undefined) this.#repeats.add(stamp)
+      return this.#repeated(done)
     }
     // The fan-out tells or leaves a whole batch by its first record.
     const first = this.#pending[0]
@@ -461,6 +472,12 @@ export class PartitionLog {
     this.#pending.push(record)
     this.#pendingDone.push(done)
     return this.#options.writer.endOf(this.name) + this.#pending.length - 1
+  }
+
+  #repeated(done: (outcome: CommitOutcome) => void): number {
+    this.stagePending()
+    this.#options.writer.onCommit(done)
+    return -1
   }
 
   /**
