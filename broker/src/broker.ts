@@ -351,12 +351,12 @@ function assembleCluster(parts: Parts): Cluster {
   const limits = followLimits(metadata, () => messaging)
   const services = clientServicesOf(metadata, { pressure, limits }, log)
   const { calls, latencies } = measureTimes()
-  const takeLoopDelayMs = () => latencies.process.takeLoopDelayMs()
+  const load = () => loadOf(services, hosted, router)
   const placement = new PlacementClient({
     addresses: config.placement,
     registration: { ...registrationOf(config, nodeId), incarnation, replaces },
     metadata,
-    report: createRuntimeReport(() => loadOf(services, hosted, router), takeLoopDelayMs),
+    report: createRuntimeReport(load, latencies.process, () => shards.storageTrouble),
     onReregistered: () => rejoin({ ...services, ...owners, mesh, shards, messaging, log }, router),
     onRenewed: () => messaging.renewed(),
     onMembers: (addresses) => updateIssuers(config.internalTls.directory, addresses),

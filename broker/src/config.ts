@@ -49,7 +49,7 @@ ${protocolUsage()}
   --http-tls               HTTPS on that port; needs --tls-cert and --tls-key
   --supervisor PATH        Unix socket of who may end and start the processes of this cluster, for the console (none)
   --packet-bytes-max N     largest MQTT packet (8388608)
-  --startup-timeout S      give up with exit code 69 after S seconds without Placement Center or storage (never)
+  --startup-timeout TIME   30s, 2m: give up with exit code 69 after so long without Placement Center or storage (never)
   --log-level LEVEL        debug, info, warn or error (info)`
 
 function protocolUsage(): string {
@@ -115,7 +115,7 @@ export function parseBrokerConfig(args: readonly string[]): BrokerConfig {
       fallback: PACKET_BYTES_MAX,
       max: PACKET_BYTES_LIMIT,
     }),
-    startupTimeoutSeconds: integer(values['startup-timeout'], {
+    startupTimeoutSeconds: integer(inSeconds(values['startup-timeout']), {
       name: '--startup-timeout',
       fallback: 0,
       max: 86_400,
@@ -257,6 +257,13 @@ function hostPort(value: string | undefined, name: string): HostPort | undefined
 
 function port(value: string | undefined, name: string): number | undefined {
   return value === undefined ? undefined : integer(value, { name, fallback: 0, max: 65_535 })
+}
+
+const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600 }
+
+/** A number without a unit is seconds already. */
+function inSeconds(time: string | undefined): string | undefined {
+  return time?.replace(/^(\d+)([smh])$/, (_, count, unit) => `${count * (UNIT_SECONDS[unit] ?? 1)}`)
 }
 
 function integer(

@@ -22,10 +22,12 @@ import {
   PLAIN,
   placement,
   SILENT_SHARD,
+  STORAGE_TROUBLE,
 } from '@robust/proto'
 import { type Answer, answerOf, isDown, isLate, noAnswer } from './answers.ts'
 import { CliError } from './errors.ts'
 import { exitCodes } from './exit-codes.ts'
+import { noteTrouble } from './heard-trouble.ts'
 import { operatorCertificates, who } from './operator.ts'
 
 /** How long a look at one node may take. */
@@ -395,7 +397,7 @@ function ask<C extends { close(): void }, T>(
     invoke(client, call, (error, reply) => {
       if (error) reject(error)
       else resolve(reply)
-    })
+    }).on('status', ({ metadata }) => noteTrouble(metadata.get(STORAGE_TROUBLE)[0]?.toString()))
   }).finally(() => client.close())
 }
 

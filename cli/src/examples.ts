@@ -104,7 +104,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'bridge delete': ['site'],
   'placement add': ['placement-4=10.0.0.4:1228'],
   'placement promote': ['placement-4'],
-  'placement remove': ['placement-4'],
+  'placement delete': ['placement-4'],
   'placement transfer': ['', 'placement-2'],
   'placement snapshot': ['', '--out metadata.snapshot'],
   'storage verify': ['leveldb:/var/lib/robust/storage'],

@@ -7,6 +7,7 @@ const VERBS: Readonly<Record<string, string>> = {
   'bridge remove': 'delete',
   'ban remove': 'delete',
   'context remove': 'delete',
+  'placement remove': 'delete',
 }
 
 /** Today's flag, and the unit that the former one had in its name. */

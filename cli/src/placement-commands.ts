@@ -58,7 +58,7 @@ function addChanges(center: Command, { act }: Wiring): void {
         return placementPromote(context, node, options)
       }),
     )
-  withPlacement(withTimeout(center.command('remove')))
+  withPlacement(withTimeout(center.command('delete')))
     .description('take a node out for good, running or not')
     .argument('<node>', NODE)
     .action((node: string, options: Options) =>

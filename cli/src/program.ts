@@ -28,6 +28,7 @@ import { addExamples, startExamples } from './examples.ts'
 import { exitCodes } from './exit-codes.ts'
 import { inTodaysWords } from './former-spellings.ts'
 import { addGroupCommands } from './group-commands.ts'
+import { takeTrouble } from './heard-trouble.ts'
 import { addMessageCommands } from './message-commands.ts'
 import { createOutput, type Format, harmless } from './output.ts'
 import { addPlacementCommands } from './placement-commands.ts'
@@ -181,6 +182,10 @@ function createProgram(environment: Environment, setExit: (code: number) => void
     }
     try {
       setExit(await command(context))
+      const trouble = takeTrouble()
+      // These kill and start storage themselves, or show its state.
+      const isKnowing = ['cluster', 'chaos'].includes(program.args[0] ?? '')
+      if (trouble !== undefined && !isKnowing) context.output.warn(trouble)
     } finally {
       end.abort()
       context.output.status('')

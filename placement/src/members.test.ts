@@ -257,7 +257,7 @@ describe('members of the Placement Center', () => {
     const said = String(nodes.fatal.get(lost)?.message)
     const folder = (await nodes.status(leader)).memberFolders[lost]
     expect(said).toContain(`data folder ${folder}`)
-    expect(said).toContain(`robust placement remove ${lost}`)
+    expect(said).toContain(`robust placement delete ${lost}`)
     await nodes.stop(lost)
     // Nor by joining under it, nor once it was removed.
     await nodes.change('remove', lost)

@@ -76,7 +76,12 @@ export {
   withoutPasswords,
 } from './settings.ts'
 export type { ServingStatus } from './standard-services.ts'
-export { SILENT_SHARD, serveHealthAndReflection, statusDetails } from './standard-services.ts'
+export {
+  SILENT_SHARD,
+  STORAGE_TROUBLE,
+  serveHealthAndReflection,
+  statusDetails,
+} from './standard-services.ts'
 export { everyOnGrid, type Ticker, untilGridMs } from './time-grid.ts'
 export {
   bytesOf,

@@ -21,6 +21,9 @@ export function statusDetails(text: string): string {
 /** A trailer beside UNAVAILABLE: a shard's owner did not answer, so asking another broker is no use. */
 export const SILENT_SHARD = 'silent-shard'
 
+/** A trailer of the Placement Center's leader while a broker cannot use its storage: who and why, in UTF-8. */
+export const STORAGE_TROUBLE = 'storage-trouble-bin'
+
 export type ServingStatus = 'SERVING' | 'NOT_SERVING'
 
 type Watcher = ServerWritableStream<HealthCheckRequest, HealthCheckResponse>

@@ -48,8 +48,19 @@ test('/readyz of an idle cluster is 503 while storage is dead, and names it', as
   await expect.poll(readiness, SLOW).toEqual(['200', '200'])
   await robust('cluster', 'kill', 'storage-1')
   await expect.poll(readiness, SLOW).toEqual(['503 storage', '503 storage'])
+  const said = async (noun: string) => {
+    const { code, stderr } = await cluster.robust(noun, 'list')
+    return `${code} ${stderr}`
+  }
+  // These need no storage, and name it all the same.
+  for (const noun of ['topic', 'client', 'user']) {
+    await expect
+      .poll(() => said(noun), SLOW)
+      .toMatch(/^0 warning: storage cannot be used by broker-1, broker-2: .+\n$/)
+  }
   await robust('cluster', 'restart', 'storage-1')
   await expect.poll(readiness, SLOW).toEqual(['200', '200'])
+  await expect.poll(() => said('topic'), SLOW).toBe('0 ')
 })
 
 test('topic read --follow waits for storage and shows each record once, while pub gives up', async () => {

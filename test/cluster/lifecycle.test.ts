@@ -188,7 +188,7 @@ describe('robust broker start', () => {
     await expect.poll(patient.output).toContain('PLACEMENT_UNREACHABLE')
     expect(patient.output()).toContain(wrong[1])
     expect(patient.child.exitCode).toBeNull()
-    const asked = ['--startup-timeout', '1']
+    const asked = ['--startup-timeout', '1s']
     const { code, stderr } = await runRobust(home, [
       'broker',
       'start',

@@ -147,11 +147,11 @@ describe('the nodes of a Placement Center', () => {
     const wiped = made.joinPlacement(number, [other])
     expect(await wiped.ended).toBe(78)
     expect(wiped.output()).toContain(`error[WRONG_DATA_FOLDER] ${name}`)
-    expect(wiped.output()).toContain(`robust placement remove ${name}`)
+    expect(wiped.output()).toContain(`robust placement delete ${name}`)
     expect((await made.view(other))?.health).toBe('degraded')
     made.joinPlacement(7, [other])
     await made.placement(other, 'add', `placement-7=${made.placementAddress(7)}`)
-    await made.placement(other, 'remove', name)
+    await made.placement(other, 'delete', name)
     await expect.poll(async () => (await made.view(7))?.health).toBe('healthy')
   })
 

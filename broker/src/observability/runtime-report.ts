@@ -37,7 +37,8 @@ export interface ShardCounters {
 /** Each call of the returned function reports the rates since the call before. */
 export function createRuntimeReport(
   load: () => Load,
-  takeLoopDelayMs: () => number,
+  loop: { takeLoopDelayMs(): number },
+  storageTrouble: () => string,
 ): () => placement.RuntimeReport {
   let at = performance.now()
   let before = { ...load(), cpuUs: cpuUs() }
@@ -56,7 +57,7 @@ export function createRuntimeReport(
       messagesOutPerSecond: (newest.messagesOut - earlier.messagesOut) / seconds,
       bytesInPerSecond: (newest.bytesIn - earlier.bytesIn) / seconds,
       bytesOutPerSecond: (newest.bytesOut - earlier.bytesOut) / seconds,
-      eventLoopDelayMs: takeLoopDelayMs(),
+      eventLoopDelayMs: loop.takeLoopDelayMs(),
       memoryBytes: process.memoryUsage.rss(),
       cpuFraction: (newest.cpuUs - earlier.cpuUs) / 1e6 / seconds,
       shards: shardRates(newest.shards, earlier.shards, seconds),
@@ -64,6 +65,7 @@ export function createRuntimeReport(
       clientsMoved: newest.clientsMoved,
       suspect: newest.suspect,
       readerChanges: newest.readerChanges,
+      storageTrouble: storageTrouble() || undefined,
       protocols: [...newest.protocols],
     }
   }

@@ -1,11 +1,13 @@
 /** The calls of brokers and operators. Answers after the commit, or says who to ask. */
 import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js'
-import { status } from '@grpc/grpc-js'
+import { Metadata, status } from '@grpc/grpc-js'
 import {
   type Caller,
   callerOf,
   type InternalTls,
+  STORAGE_TROUBLE,
   seldom,
+  statusDetails,
   type placement as wire,
   withoutPasswords,
 } from '@robust/proto'
@@ -60,7 +62,7 @@ export interface PlacementServiceOptions {
 
 export function createPlacementService(options: PlacementServiceOptions): wire.PlacementServer {
   const { log, machine, watches } = options
-  const answer = answerWith(log)
+  const answer = answerWith(options)
   const audited = <Q, R>(handle: Handler<Q, R>) =>
     answer<Q, R>((request, call) => handle(onBehalfOf(callerOf(call), options), request))
   const noted = noting()
@@ -248,12 +250,30 @@ async function shardsReleased(
   return {}
 }
 
+/** Every command asks the leader something, so every command can name dead storage without a call of its own. */
+function troubleOf({ leadership }: PlacementServiceOptions): Metadata | undefined {
+  const troubled = leadership.current?.reports.filter(({ report }) => report.storageTrouble) ?? []
+  if (troubled.length === 0) return undefined
+  const brokers = troubled
+    .map(({ node }) => node.nodeId)
+    .sort()
+    .join(', ')
+  const why = withoutPasswords(troubled[0]?.report.storageTrouble ?? '')
+  const trailer = new Metadata()
+  trailer.set(
+    STORAGE_TROUBLE,
+    Buffer.from(statusDetails(`storage cannot be used by ${brokers}: ${why}`)),
+  )
+  return trailer
+}
+
 /** Any exception that is no operating error is a bug: logged, and answered without its details. */
-function answerWith(log: Logger) {
+function answerWith(options: PlacementServiceOptions) {
+  const { log } = options
   return <Q, R>(handle: (request: Q, call: ServerUnaryCall<Q, R>) => Promise<R>) =>
     (call: ServerUnaryCall<Q, R>, done: sendUnaryData<R>): void => {
       void handle(call.request, call).then(
-        (reply) => done(null, reply),
+        (reply) => done(null, reply, troubleOf(options)),
         (error: unknown) => {
           const known = toStatus(error)
           if (known === undefined) log.error({ err: error, path: call.getPath() }, 'a call failed')

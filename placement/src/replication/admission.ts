@@ -84,7 +84,7 @@ function refuse({ folder, dataDir, address, others }: AdmissionOptions, reply: w
   const isMember = reply.members.some((member) => member.nodeId === nodeId)
   const at = reply.leaderAddress || others[0]
   const steps = [
-    ...(isMember ? [`robust placement remove ${nodeId} --placement ${at}`] : []),
+    ...(isMember ? [`robust placement delete ${nodeId} --placement ${at}`] : []),
     `robust placement start --node-id NEW-ID --join ${at} --listen ${address} --data ${dataDir}`,
     `robust placement add NEW-ID=${address} --placement ${at}`,
   ]

@@ -99,7 +99,11 @@ export interface RuntimeReport {
   suspect: string;
   protocols: ProtocolTotals[];
   /** grows when a subscription or a member of a group comes or goes, also without a commit */
-  readerChanges?: number | undefined;
+  readerChanges?:
+    | number
+    | undefined;
+  /** why the broker cannot use its storage; absent: it can */
+  storageTrouble?: string | undefined;
 }
 
 /** Messages since the process began: whoever compares two reports has the exact rate between them. */
@@ -1192,6 +1196,9 @@ export const RuntimeReport: MessageFns<RuntimeReport> = {
     if (message.readerChanges !== undefined) {
       writer.uint32(128).uint64(message.readerChanges);
     }
+    if (message.storageTrouble !== undefined) {
+      writer.uint32(138).string(message.storageTrouble);
+    }
     return writer;
   },
 
@@ -1336,6 +1343,14 @@ export const RuntimeReport: MessageFns<RuntimeReport> = {
             message.readerChanges = longToNumber(reader.uint64());
             continue;
           }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.storageTrouble = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1369,6 +1384,7 @@ export const RuntimeReport: MessageFns<RuntimeReport> = {
     message.suspect = object.suspect ?? "";
     message.protocols = object.protocols?.map((e) => ProtocolTotals.fromPartial(e)) || [];
     message.readerChanges = object.readerChanges ?? undefined;
+    message.storageTrouble = object.storageTrouble ?? undefined;
     return message;
   },
 };
