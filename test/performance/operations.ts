@@ -1,7 +1,7 @@
 // `npm run bench -- operations`: a backup and a restore of 1 GB beside a publisher; the console and the command line on a
 // cluster with 10,000 clients and up to 100,000 topics.
 import { execFile, execFileSync } from 'node:child_process'
-import { readFileSync, rmSync, statSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -16,7 +16,7 @@ import { asOperator } from '../support/operator.ts'
 import { cpuUsIn } from './server-processes.ts'
 
 const ROUNDS = 7
-const BACKUPS = 5
+const BACKUPS = 9
 const RESTORES = 3
 
 const say = (line: string): boolean => process.stdout.write(`${line}\n`)
@@ -92,17 +92,17 @@ async function backups(cluster: TestCluster): Promise<void> {
     return quantile(await Promise.all(sent), 0.99)
   }
   const file = join(cluster.home, 'backup')
-  await p99During(sleep(3_000))
+  // Cold brokers would make the first calm times look bad, and so the backup good.
+  await p99During(sleep(30_000))
   const quiet = await cpuMeter(cluster)
   await robust(cluster, 'backup', 'create', file)
   say(`CPU ms of a backup without a load: ${quiet()}`)
-  const rate = '55'
+  const rate = '52'
   for (let round = 0; round < BACKUPS; round++) {
-    // Deleting a gigabyte stalls the disk, and is no part of a backup.
-    rmSync(file)
-    execFileSync('sync')
+    // Deleting a gigabyte stalls the disk for many seconds, so each round has a file of its own.
+    const next = `${file}-${round}`
     const calm = await p99During(sleep(10_000))
-    const made = robust(cluster, 'backup', 'create', file, '--rate', rate, '-o', 'json')
+    const made = robust(cluster, 'backup', 'create', next, '--rate', rate, '-o', 'json')
     const p99 = beside(await p99During(made), calm)
     const { bytes, seconds } = JSON.parse(await made)
     say(`backup --rate ${rate}: ${(bytes / 1e6 / seconds).toFixed(0)} MB/s, ${p99}`)
