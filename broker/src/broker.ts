@@ -401,7 +401,7 @@ function assembleCluster(parts: Parts): Cluster {
     logs: logResourcesOf({ ...services, placement, topics, storage, log }, tables.queueTable),
     separatesCopies: () => separatesCopies(services.settings),
     retainedLimits: () => retainedLimitsOf(services.settings, metadata.shardCount),
-    publish: (will) => publishWill(replying, will),
+    publish: (will, givesUp) => publishWill(replying, will, givesUp),
     losses,
     leaveGroups: (to, filters) => messaging.leaveGroups(to, filters),
     functions: functionsOf(services, { ...asked, queues, transactions, topics, mesh }),

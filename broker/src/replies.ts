@@ -34,11 +34,15 @@ export function repliesOf({ exchanges, messaging, mappings, reply }: ReplyParts)
 }
 
 /** Resolves when the will is where its topic leads; waits when there is no room. */
-export function publishWill(parts: ReplyParts, will: Message): Promise<void> {
+export function publishWill(
+  parts: ReplyParts,
+  will: Message,
+  givesUp: () => boolean,
+): Promise<void> {
   const queue = replyQueueOf(unqualified(will.address))
-  if (queue === undefined) return parts.messaging.publishAndWait(will)
+  if (queue === undefined) return parts.messaging.publishAndWait(will, { givesUp })
   const to = { queue, tenant: tenantOfName(will.address) }
   return new Promise((resolve) => {
-    if (repliesOf(parts).send(will, to, { settle: () => resolve() })) resolve()
+    if (repliesOf(parts).send(will, to, { givesUp, settle: () => resolve() })) resolve()
   })
 }

@@ -57,7 +57,7 @@ export interface ShardHostOptions {
   readonly logs: LogResources
   readonly retainedLimits: () => RetainedLimits
   readonly separatesCopies: () => boolean
-  readonly publish: (message: Message) => Promise<void>
+  readonly publish: (will: Message, givesUp: () => boolean) => Promise<void>
   readonly losses: SessionLosses & { retainedUnkept(): void }
   readonly leaveGroups: (to: SessionAddress, filters: readonly string[]) => Promise<void>
   readonly functions: ShardFunctions
@@ -84,7 +84,6 @@ export interface FunctionParts {
   readonly storage: StorageAdapter
   readonly clock: Clock
   readonly connections: Connections
-  readonly publish: (message: Message) => Promise<void>
   readonly announce: (change: ShardChange) => Promise<void>
   readonly onError: (error: Error) => void
 }
@@ -283,7 +282,7 @@ export class ShardHost {
     const failed = (fields: { readonly errId: string }, what: string) => (err: Error) =>
       log.error({ err, shard, ...fields }, what)
     const announceHere = (change: ShardChange) => announce(shard, epoch, change)
-    const parts = { writer, storage, clock, connections, publish, announce: announceHere }
+    const parts = { writer, storage, clock, connections, announce: announceHere }
     const groups = functions.groups({
       ...parts,
       onError: failed({ errId: 'GROUP_TASK_FAILED' }, 'a group task failed'),

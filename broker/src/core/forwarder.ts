@@ -350,14 +350,16 @@ export class Forwarder {
     const { published } = parcel
     const { receipt, message } = published
     const mustWait = message.qos > 0 && receipt !== undefined && receipt.refusable !== true
-    if (mustWait) {
+    if (mustWait && receipt.givesUp?.() !== true) {
       this.#returned(parcel, flow, FULL_RETRY_MS)
       return
     }
-    published.receipt = undefined
+    if (mustWait || receipt === undefined) this.dropped++
+    else {
+      published.receipt = undefined
+      receipt.settle('refused')
+    }
     this.#refusable.delete(published.order)
-    if (receipt === undefined) this.dropped++
-    else receipt.settle('refused')
     this.#arrived(flow)
     this.#confirm(published)
   }

@@ -6,6 +6,7 @@ export function jointReceipt(receipt: PublishConfirm, parts: number): PublishCon
   let all: PublishOutcome = 'accepted'
   return {
     refusable: receipt.refusable === true,
+    givesUp: receipt.givesUp,
     isSilent: receipt.isSilent === true,
     ...(receipt.source && { source: receipt.source }),
     slow: (ms) => receipt.slow?.(ms),

@@ -105,6 +105,8 @@ export interface PublishConfirm {
   settle(outcome: PublishOutcome): void
   /** The publisher can be told no. Who cannot be waits until there is room. */
   readonly refusable?: boolean
+  /** True: the publisher can wait no longer, so a full queue goes without the message. All others still get it. */
+  readonly givesUp?: (() => boolean) | undefined
   /** Nobody waits: `settle` need not be called. */
   readonly isSilent?: boolean
   /** The connection that the message came by, if it can be taken over by another one. */

@@ -230,7 +230,7 @@ export class Messaging {
       if (delayMs > 0 && outcome === 'accepted') this.#options.clock.after(delayMs, tell)
       else tell()
     }
-    return { refusable: receipt.refusable === true, settle }
+    return { refusable: receipt.refusable === true, givesUp: receipt.givesUp, settle }
   }
 
   /** Somebody wants what is published to the topic's address, besides the topic itself. */
@@ -304,13 +304,16 @@ export class Messaging {
   }
 
   /** Resolves when the qos of the message holds. Without room it waits, or rejects with REFUSED if it is `refusable`. */
-  publishAndWait(message: Message, { refusable = false } = {}): Promise<void> {
+  publishAndWait(
+    message: Message,
+    how: Pick<PublishConfirm, 'refusable' | 'givesUp'> = {},
+  ): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (outcome: string): void => {
         if (outcome === 'accepted') resolve()
         else reject(new BrokerError('REFUSED', 'storage or a queue has no room for the message'))
       }
-      if (this.publish(message, { settle, refusable })) resolve()
+      if (this.publish(message, { ...how, settle })) resolve()
     })
   }
 

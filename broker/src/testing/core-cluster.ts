@@ -214,7 +214,7 @@ export class CoreCluster {
       storage: this.storage,
       clock: this.clock,
       connections,
-      publish: (message) => node.messaging.publishAndWait(message),
+      publish: (will, givesUp) => node.messaging.publishAndWait(will, { givesUp }),
       losses: {
         messagesMax: (isAway) => this.losses.messagesMax(isAway),
         filling: (session, messages) => this.losses.filling(session, messages),

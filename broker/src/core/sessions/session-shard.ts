@@ -48,8 +48,8 @@ export interface SessionShardOptions {
   readonly storage: StorageAdapter
   readonly clock: Clock
   readonly connections: Connections
-  /** Publishes a will through this broker; settles when it is accepted. */
-  readonly publish: (message: Message) => Promise<void>
+  /** Publishes a will through this broker; settles when it is accepted. See `PublishConfirm.givesUp`. */
+  readonly publish: (message: Message, givesUp: () => boolean) => Promise<void>
   readonly losses: SessionLosses
   /** See `copiesFor`. */
   readonly separatesCopies: () => boolean
@@ -66,6 +66,8 @@ export class SessionShard {
   readonly #subscriptions: ShardSubscriptions
   /** One attach or detach at a time for each session. */
   readonly #turns = new KeyedMutex()
+  /** Their clients wait for a turn, which a will for a full queue could hold for ever. */
+  readonly #attaching = new Set<AttachRequest>()
   #counter = 0
   #stopped = false
 
@@ -159,7 +161,9 @@ export class SessionShard {
   }
 
   attach(request: AttachRequest): Promise<Attached> {
-    return this.#inTurn(request.session, () => this.#attach(request))
+    this.#attaching.add(request)
+    const attached = this.#inTurn(request.session, () => this.#attach(request))
+    return attached.finally(() => this.#attaching.delete(request))
   }
 
   async #attach(request: AttachRequest): Promise<Attached> {
@@ -411,8 +415,9 @@ export class SessionShard {
     const { will } = session
     if (will === undefined) return
     session.will = undefined
+    const isBack = () => [...this.#attaching].some((request) => request.session === session.name)
     try {
-      await this.#options.publish(publishedNow(will.message, this.#options.clock.wallMs()))
+      await this.#options.publish(publishedNow(will.message, this.#options.clock.wallMs()), isBack)
       if (this.#sessions.get(session.name) === session) await this.#store(session)
     } catch (error) {
       this.#options.onError(errorOf(error))
