@@ -3,7 +3,7 @@
 const ALONE = /^(-q|--quiet|-o.+|--(output|name)=.*)$/s
 const WITH_VALUE = /^(-o|--output|--name)$/
 
-/** Moves those that stand before a command's second word to the end of its options. */
+/** Moves those that stand before a command's second word behind its words: ahead of its own options, so that the last one still counts. */
 export function commandFirst(args: readonly string[]): readonly string[] {
   const rest = [...args]
   const moved: string[] = []
@@ -15,7 +15,7 @@ export function commandFirst(args: readonly string[]): readonly string[] {
     else if (ALONE.test(word)) moved.push(...rest.splice(at, 1))
     else at++
   }
-  const end = rest.indexOf('--')
+  const end = rest.findIndex((word) => word.startsWith('-'))
   return rest.toSpliced(end < 0 ? rest.length : end, 0, ...moved)
 }
 

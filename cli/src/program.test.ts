@@ -49,8 +49,15 @@ describe('run', () => {
     '--name other topic list',
     'topic --name other list',
     '-q --name=other -o json topic list',
+    '--name first topic list --name other',
+    '--name first pub a --count 2 --name other b',
   ])('%s means that cluster', async (line) => {
     expect((await robust(...line.split(' '))).stderr).toMatch(/NO_SUCH_CLUSTER.*other/)
+  })
+
+  test('an option that is moved does not become the value of another', async () => {
+    const { stderr } = await robust('-q', 'topic', 'create', 't', '--capture')
+    expect(stderr).toMatch(/--capture.* argument missing/)
   })
 
   test.each(['-o json', '-ojson', '--output=json'])('an error is JSON with %s', async (flag) => {
