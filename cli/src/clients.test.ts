@@ -158,6 +158,19 @@ describe('looks', () => {
   })
 })
 
+test('a leader is found though it is farther away than a first look waits', async () => {
+  const address = await serve(follows(), async (server) => {
+    server.removeService(placement.PlacementService)
+    server.addService(placement.PlacementService, {
+      status: (call: { getDeadline(): number }, done: sendUnaryData<placement.StatusReply>) => {
+        if (call.getDeadline() - Date.now() < 600) done({ code: status.DEADLINE_EXCEEDED })
+        else done(null, placement.StatusReply.fromPartial({ role: 'leader', nodeId: 'far' }))
+      },
+    } as unknown as placement.PlacementServer)
+  })
+  expect((await leaderStatus([address, nowhere]))?.nodeId).toBe('far')
+})
+
 describe('beside a frozen node', () => {
   /** The system takes connections for it. */
   async function frozen(): Promise<string> {

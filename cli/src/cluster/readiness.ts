@@ -31,6 +31,8 @@ export type Missing = { readonly what: string; readonly node: string | undefined
 
 const pollMs = 50
 const probeMs = 500
+/** A look shakes hands first, so on a link with a round trip of 200 ms no probe is answered in time. */
+const farMs = 2_000
 
 /** Resolves with what was not ready when the time was over; empty: all is. */
 export async function waitUntilReady(
@@ -137,7 +139,9 @@ export async function waitUntilShardsOpen(
 export async function leaderStatus(
   addresses: readonly string[],
 ): Promise<placement.StatusReply | undefined> {
-  return leaderAmong(repliesOf(await askForLeader(addresses, probeMs)))
+  const answers = await askForLeader(addresses, probeMs)
+  const isFar = repliesOf(answers).length === 0 && answers.some(({ kind }) => kind === 'unknown')
+  return leaderAmong(repliesOf(isFar ? await askForLeader(addresses, farMs) : answers))
 }
 
 /** CONNECT of MQTT 3.1.1: clean session, no client id, keep-alive 60 s. */
