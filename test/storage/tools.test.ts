@@ -136,7 +136,7 @@ describe('export and import', () => {
       ['cut', 65, 'at byte'],
       ['flipped', 65, 'at byte'],
       ['other', 64, 'no file of robust storage export'],
-      ['none', 73, 'ENOENT'],
+      ['none', 64, 'ENOENT'],
     ] as const) {
       const to = `leveldb:${join(folder, `of-${name}`)}`
       const ran = await storage('import', join(folder, name), to)
@@ -174,7 +174,7 @@ describe('export and import', () => {
     }
     expect(statSync(socket).isSocket()).toBe(true)
     const ran = await storage('import', folder, `leveldb:${join(folder, 'two')}`)
-    expect(ran).toMatchObject({ code: 73, stderr: expect.stringContaining('no file') })
+    expect(ran).toMatchObject({ code: 64, stderr: expect.stringContaining('no file') })
   })
 })
 
