@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, describe, expect, it } from 'vitest'
 import { MemoryLogStore, renderPrometheus, StateDeviationError } from '../index.ts'
 import { ChainMachine } from '../testing/chain-machine.ts'
@@ -26,12 +27,16 @@ class LossyMachine extends ChainMachine {
 describe('comparing the states', () => {
   const timings = { stateCheckMs: 60 }
 
-  it('finds nothing in states that are equal', async () => {
-    await cluster.startAll(IDS, { timings })
+  // On the slow disk a check begins before the proposal that caused it is answered.
+  it.each([0, 100])('finds nothing in equal states, with syncs of %i ms', async (syncMs) => {
+    for (const id of IDS) {
+      const logStore = new MemoryLogStore({ beforeSync: () => sleep(syncMs) })
+      await cluster.start(id, { ids: IDS, timings, logStore })
+    }
     const leader = await cluster.waitForLeader()
     for (let at = 0; at < 3; at += 1) {
-      await leader.raft.propose(textCommand(`${at}`))
       const before = leader.raft.status().metrics['stateChecks'] ?? 0
+      await leader.raft.propose(textCommand(`${at}`))
       await until(() => (leader.raft.status().metrics['stateChecks'] ?? 0) > before, 'a check')
     }
     const { lastIndex } = leader.raft.status()
