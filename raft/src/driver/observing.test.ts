@@ -29,11 +29,15 @@ describe('comparing the states', () => {
 
   // On the slow disk a check begins before the proposal that caused it is answered.
   it.each([0, 100])('finds nothing in equal states, with syncs of %i ms', async (syncMs) => {
+    let delayMs = 0
     for (const id of IDS) {
-      const logStore = new MemoryLogStore({ beforeSync: () => sleep(syncMs) })
+      const logStore = new MemoryLogStore({ beforeSync: () => sleep(delayMs) })
       await cluster.start(id, { ids: IDS, timings, logStore })
     }
     const leader = await cluster.waitForLeader()
+    // Slow votes would let a second election overtake the first.
+    await leader.raft.readIndex()
+    delayMs = syncMs
     for (let at = 0; at < 3; at += 1) {
       const before = leader.raft.status().metrics['stateChecks'] ?? 0
       await leader.raft.propose(textCommand(`${at}`))
