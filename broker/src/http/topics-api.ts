@@ -1,4 +1,5 @@
 /** Topics and what is in them, messages as they pass, and publishing by hand. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { ShownMessage, TopicState, TopicSummary } from '@robust/console'
 import { type admin, refusalOfTopic, topicValue } from '@robust/proto'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
@@ -46,7 +47,8 @@ function registerDefinitions(app: FastifyInstance, port: ConsolePort): void {
     async ({ query }) => {
       const page = pageOf(query)
       const found = pageOfNames(port.resources.list('topic', TENANT), page, ({ name }) => name)
-      const items = await Promise.all(found.map((topic) => summaryOf(port, topic)))
+      const late = sleep(COUNT_MS, undefined, { ref: false })
+      const items = await Promise.all(found.map((topic) => summaryOf(port, topic, late)))
       return { items, next: items.length < page.limit ? null : (items.at(-1)?.name ?? null) }
     },
   )
@@ -88,10 +90,14 @@ const newTopic = {
   },
 } as const
 
-async function summaryOf(port: ConsolePort, { name, value }: KnownResource): Promise<TopicSummary> {
+/** Records that are not counted when `late` resolves are left out. */
+async function summaryOf(
+  port: ConsolePort,
+  { name, value }: KnownResource,
+  late: Promise<undefined>,
+): Promise<TopicSummary> {
   const { partitions, capture } = topicValue(value)
   const asked = port.calls.describeTopic({ tenant: TENANT, name }).catch(() => undefined)
-  const late = new Promise<undefined>((resolve) => setTimeout(resolve, COUNT_MS, undefined).unref())
   const reply = await Promise.race([asked, late])
   const records = reply?.partitions.reduce((sum, one) => sum + one.endOffset - one.startOffset, 0)
   return { name, partitions, capture, records: records ?? null }

@@ -152,13 +152,11 @@ export class CommittedOffsets {
   /** The names of the groups on the shards that are owned here. Rejects with BrokerError UNAVAILABLE. */
   async names(): Promise<readonly string[]> {
     const { directory, storage } = this.#options
-    const names: string[] = []
-    for (let shard = 0; shard < directory.shardCount; shard++) {
+    const scans = Array.from({ length: directory.shardCount }, (_, shard) => {
       const hosted = this.#hosted(shard)
-      if (hosted === undefined) continue
-      const found = await scanned(storage, hosted.shard, STATES)
-      names.push(...found.map(({ key }) => key.slice(STATES.length)))
-    }
+      return hosted === undefined ? [] : scanned(storage, hosted.shard, STATES)
+    })
+    const names = (await Promise.all(scans)).flat().map(({ key }) => key.slice(STATES.length))
     return names.filter((name) => tenantOfName(name) === this.#tenant).map(unqualified)
   }
 
