@@ -8,7 +8,7 @@ import {
   ReceiveMessageCommand,
   SendMessageBatchCommand,
 } from '@aws-sdk/client-sqs'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { EMPTY_MESSAGE } from '../../core/message.ts'
 import { toKeyedRecord, toSharedRecord } from '../../core/record.ts'
 import { FORMS, refusal, SqsUser } from '../../testing/sqs-client.ts'
@@ -21,6 +21,15 @@ describe.each(FORMS)('in the %s form', (form) => {
 
   beforeAll(() => bench.start())
   afterAll(() => bench.stopInPeace(user))
+
+  /** Resolves when the next request has reached its queue, with the signal by which it is given up. */
+  async function arrival(): Promise<AbortSignal | undefined> {
+    const ask = vi.spyOn(bench.queues, 'ask')
+    await expect.poll(() => ask.mock.calls.length).toBe(1)
+    const signal = ask.mock.lastCall?.[2]?.signal
+    ask.mockRestore()
+    return signal
+  }
 
   describe('messages', () => {
     test('go through with their attributes, both digests right', async () => {
@@ -212,7 +221,7 @@ describe.each(FORMS)('in the %s form', (form) => {
     test('that wait are given to who waits', async () => {
       const url = await user.queue()
       const waiting = user.receive(url, { WaitTimeSeconds: 20 })
-      await expect.poll(() => bench.server.connections).toBeGreaterThan(0)
+      await arrival()
       await user.send(url, 'late')
       expect((await waiting).map(({ Body }) => Body)).toEqual(['late'])
     })
@@ -222,10 +231,10 @@ describe.each(FORMS)('in the %s form', (form) => {
       const going = new AbortController()
       const command = new ReceiveMessageCommand({ QueueUrl: url, WaitTimeSeconds: 20 })
       const waiting = user.client.send(command, { abortSignal: going.signal })
-      const before = bench.server.connections
-      await expect.poll(() => bench.server.connections).toBeGreaterThanOrEqual(before)
+      const signal = await arrival()
       going.abort()
       await expect(waiting).rejects.toThrow()
+      await expect.poll(() => signal?.aborted).toBe(true)
       await user.send(url, 'for another')
       const [message] = await user.receive(url, { WaitTimeSeconds: 5 })
       expect(message?.Body).toBe('for another')
