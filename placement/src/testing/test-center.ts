@@ -162,7 +162,10 @@ export class TestCenter {
     let leader: { id: string; term: number } | undefined
     await eventually(async () => {
       for (const id of among) {
-        const { role, hasQuorum, term, metadata } = await this.status(id)
+        // The first call of a process may miss its deadline on a busy machine.
+        const answer = await this.status(id).catch(() => undefined)
+        if (answer === undefined) continue
+        const { role, hasQuorum, term, metadata } = answer
         const isReady = role === 'leader' && hasQuorum && metadata?.shardCount !== 0
         if (isReady && term >= (leader?.term ?? 0) && (await this.#serves(id))) {
           leader = { id, term }

@@ -29,10 +29,11 @@ describe('comparing the states', () => {
 
   // On the slow disk a check begins before the proposal that caused it is answered.
   it.each([0, 100])('finds nothing in equal states, with syncs of %i ms', async (syncMs) => {
+    const patient = { ...timings, electionMinMs: 2_000, electionMaxMs: 3_000 }
     let delayMs = 0
     for (const id of IDS) {
       const logStore = new MemoryLogStore({ beforeSync: () => sleep(delayMs) })
-      await cluster.start(id, { ids: IDS, timings, logStore })
+      await cluster.start(id, { ids: IDS, timings: patient, logStore })
     }
     const leader = await cluster.waitForLeader()
     // Slow votes would let a second election overtake the first.
