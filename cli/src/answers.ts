@@ -12,7 +12,7 @@ export type Answer<T> =
   | { readonly kind: 'unknown' }
 
 /** One try after the other, five seconds together. */
-const TRIES_MS = [700, 1_500, 2_800]
+export const TRIES_MS = [700, 1_500, 2_800]
 
 /** Asks one node until it answers or is known to be down. */
 export async function answerTo<T>(

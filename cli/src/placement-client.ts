@@ -1,8 +1,10 @@
 /** The Placement Center's own members: calls that change them, and backups. */
 import type { placement } from '@robust/proto'
-import { type Answer, answerTo, repliesOf } from './answers.ts'
-import { askLeader, askNode, askStatus, placementClient } from './clients.ts'
+import { type Answer, answerOf, repliesOf, TRIES_MS } from './answers.ts'
+import { askLeader, askNode, askStatus, lookMs, placementClient } from './clients.ts'
 import { leaderStatus } from './cluster/readiness.ts'
+
+type Answers = ReadonlyMap<string, Answer<placement.StatusReply>>
 
 export interface Center {
   /** The leader's view; undefined when nobody leads. */
@@ -11,41 +13,56 @@ export interface Center {
   readonly best: placement.StatusReply | undefined
   /** By node id, of the members that answer. */
   readonly replies: ReadonlyMap<string, placement.StatusReply>
+  /** By address, of all that were asked. */
+  readonly answers: Answers
   /** Addresses that did not answer in time. */
   readonly unknown: ReadonlySet<string>
 }
 
-/** Asks the addresses that are known, then every member that they name. */
+/** Asks the addresses that are known, and every member that they name. One that its leader misses too gets no second try. */
 export async function lookAtCenter(addresses: readonly string[]): Promise<Center> {
-  const unknown = new Set<string>()
-  const first = await askAll(addresses, unknown)
-  const named = first.flatMap(({ members }) => members.map(({ address }) => address))
-  const left = [...new Set(named)].filter((address) => !addresses.includes(address))
-  const replies = [...first, ...(await askAll(left, unknown))]
-  const newest = replies.toSorted((one, other) => other.term - one.term)
-  const leader = newest.find(({ role, hasQuorum }) => role === 'leader' && hasQuorum)
-  const best = leader ?? newest[0]
-  const byNode = new Map(replies.map((reply) => [reply.nodeId, reply]))
-  return { leader, best, replies: byNode, unknown }
+  let center = centerOf(new Map(addresses.map((address) => [address, { kind: 'unknown' }])))
+  for (const deadlineMs of TRIES_MS) {
+    // Those that have answered are asked again too, since the leader may miss somebody by now.
+    center = centerOf(await askAgain(center.answers, deadlineMs))
+    const missed = (center.leader?.members ?? [])
+      .filter(({ healthy, lastContactMs }) => healthy === false && lastContactMs > lookMs)
+      .map(({ address }) => address)
+    if ([...center.unknown].every((address) => missed.includes(address))) break
+  }
+  return center
 }
 
 /** For commands that need only the leader's view: while there is one, no silent node is waited for. */
-export async function lookAtLeader(addresses: readonly string[]): Promise<Center> {
+export async function lookAtLeader(
+  addresses: readonly string[],
+): Promise<Pick<Center, 'leader' | 'best' | 'unknown'>> {
   const leader = await leaderStatus(addresses)
   if (leader?.hasQuorum !== true) return lookAtCenter(addresses)
-  return { leader, best: leader, replies: new Map([[leader.nodeId, leader]]), unknown: new Set() }
+  return { leader, best: leader, unknown: new Set() }
 }
 
-async function askAll(
-  addresses: readonly string[],
-  unknown: Set<string>,
-): Promise<readonly placement.StatusReply[]> {
-  const asked = addresses.map(async (address) => {
-    const answer = await answerTo((deadlineMs) => askStatus(address, deadlineMs))
-    if (answer.kind === 'unknown') unknown.add(address)
-    return answer
-  })
-  return repliesOf(await Promise.all(asked))
+async function askAgain(before: Answers, deadlineMs: number): Promise<Answers> {
+  const answers = new Map(before)
+  const ask = async (address: string): Promise<void> => {
+    const answer = await answerOf(askStatus(address, deadlineMs))
+    if (answer.kind !== 'unknown') answers.set(address, answer)
+    const members = answer.kind === 'reply' ? answer.reply.members : []
+    const named = members.map((member) => member.address).filter((each) => !answers.has(each))
+    for (const each of named) answers.set(each, { kind: 'unknown' })
+    await Promise.all(named.map(ask))
+  }
+  await Promise.all([...before.keys()].map(ask))
+  return answers
+}
+
+function centerOf(answers: Answers): Center {
+  const replies = repliesOf([...answers.values()])
+  const newest = replies.toSorted((one, other) => other.term - one.term)
+  const leader = newest.find(({ role, hasQuorum }) => role === 'leader' && hasQuorum)
+  const byNode = new Map(replies.map((reply) => [reply.nodeId, reply]))
+  const late = [...answers.keys()].filter((address) => answers.get(address)?.kind === 'unknown')
+  return { leader, best: leader ?? newest[0], replies: byNode, answers, unknown: new Set(late) }
 }
 
 /** Throws like askLeader. */

@@ -2,6 +2,7 @@
 import type { placement } from '@robust/proto'
 import { answerTo } from '../answers.ts'
 import { askHealth, askInspection, askStatus } from '../clients.ts'
+import { lookAtCenter } from '../placement-client.ts'
 import { placementOf } from './launch.ts'
 import { nodeState } from './nodes.ts'
 import { type ClusterState, nodesOf } from './state.ts'
@@ -9,6 +10,11 @@ import { describeDeaths } from './supervision.ts'
 import { isSupervised } from './supervisor.ts'
 import { isRedis, storageFor } from './topology.ts'
 import type { Answers } from './view.ts'
+
+interface Asked<T> {
+  readonly replies: ReadonlyMap<string, T>
+  readonly unknown: readonly string[]
+}
 
 export async function askCluster(state: ClusterState): Promise<Answers> {
   const processes = new Map(state.nodes.map((node) => [node.name, nodeState(node)]))
@@ -27,19 +33,18 @@ export async function askCluster(state: ClusterState): Promise<Answers> {
   const storage = isAsked ? addressesOf(storageFor(state)) : []
   const named = ours.map(({ name, ports }) => [name, address(ports)] as const)
   const [placement, brokers, serving] = await Promise.all([
-    askEach(inPlace(willAnswer(placementOf(state))), askStatus),
+    state.externalPlacement.length > 0
+      ? askElsewhere(placementOf(state))
+      : askEach(inPlace(willAnswer(placementOf(state))), askStatus),
     askEach(named, askInspection),
     askEach(inPlace(willAnswer(storage)), askHealth),
   ])
-  const [others, members] = await Promise.all([
-    askEach(strangersIn(state, placement.replies), askInspection),
-    askEach(inPlace(unaskedMembers(state, placement.replies)), askStatus),
-  ])
-  const asked = [placement, brokers, serving, others, members]
+  const others = await askEach(strangersIn(state, placement.replies), askInspection)
+  const asked = [placement, brokers, serving, others]
   return {
     state,
     processes,
-    placement: new Map([...placement.replies, ...members.replies]),
+    placement: placement.replies,
     brokers: new Map([...brokers.replies, ...others.replies]),
     serving: new Set([...serving.replies].filter(([, serves]) => serves).map(([node]) => node)),
     unknown: new Set(asked.flatMap(({ unknown }) => unknown)),
@@ -67,14 +72,14 @@ function strangersIn(
   return [...new Map(others.map(({ nodeId, grpcAddress }) => [nodeId, grpcAddress]))]
 }
 
-/** Members of a Placement Center that runs elsewhere and has grown since. */
-function unaskedMembers(
-  state: ClusterState,
-  replies: ReadonlyMap<string, placement.StatusReply>,
-): readonly string[] {
-  if (state.externalPlacement.length === 0) return []
-  const named = [...replies.values()].flatMap(({ members }) => members.map((each) => each.address))
-  return [...new Set(named)].filter((address) => !state.externalPlacement.includes(address))
+/** A Placement Center that runs elsewhere may have grown, and only its leader can tell that a node is frozen. */
+async function askElsewhere(addresses: readonly string[]): Promise<Asked<placement.StatusReply>> {
+  const { answers, unknown } = await lookAtCenter(addresses)
+  const replies = new Map<string, placement.StatusReply>()
+  for (const [address, answer] of answers) {
+    if (answer.kind === 'reply') replies.set(address, answer.reply)
+  }
+  return { replies, unknown: [...unknown] }
 }
 
 function inPlace(addresses: readonly string[]): readonly (readonly [string, string])[] {
@@ -85,7 +90,7 @@ function inPlace(addresses: readonly string[]): readonly (readonly [string, stri
 async function askEach<T>(
   nodes: readonly (readonly [string, string])[],
   question: (address: string, deadlineMs: number) => Promise<T>,
-): Promise<{ readonly replies: ReadonlyMap<string, T>; readonly unknown: readonly string[] }> {
+): Promise<Asked<T>> {
   const replies = new Map<string, T>()
   const unknown: string[] = []
   const asked = nodes.map(async ([name, address]) => {

@@ -1,10 +1,12 @@
 /** `robust audit`: the audit logs of all Placement Center nodes as one, since each may have gaps. */
 import type { AuditEntry, placement } from '@robust/proto'
-import { askLeader, lookMs, placementStatus } from '../clients.ts'
+import { askLeader } from '../clients.ts'
 import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { tableWithText } from '../output.ts'
+import { lookAtCenter } from '../placement-client.ts'
+import { silent } from './placement.ts'
 
 export interface AuditOptions extends TargetOptions {
   readonly filter?: string
@@ -14,7 +16,10 @@ export interface AuditOptions extends TargetOptions {
 export async function audit(context: Context, options: AuditOptions): Promise<number> {
   const { output, format } = context
   const { filter = '', limit } = options
-  const { addresses, away } = await membersOf(addressesOf(context, options))
+  const center = await lookAtCenter(addressesOf(context, options))
+  const all = [...center.answers.keys()]
+  if (center.best === undefined) throw silent(all, center)
+  const addresses = all.filter((address) => center.answers.get(address)?.kind === 'reply')
   const asked = addresses.map((address) =>
     askLeader<placement.AuditReply>([address], (client, call, done) =>
       client.audit({ filter, limit }, call.metadata, call.options, done),
@@ -23,8 +28,8 @@ export async function audit(context: Context, options: AuditOptions): Promise<nu
   const answers = await Promise.allSettled(asked)
   const failed = addresses.filter((_, at) => answers[at]?.status === 'rejected')
   if (failed.length === addresses.length) await asked[0]
-  const silent = [...away, ...failed]
-  if (silent.length > 0) output.warn(`entries may be missing: no answer from ${silent.join(', ')}`)
+  const away = all.filter((address) => !addresses.includes(address) || failed.includes(address))
+  if (away.length > 0) output.warn(`entries may be missing: no answer from ${away.join(', ')}`)
   const lines = new Set(
     answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value.entries : [])),
   )
@@ -38,17 +43,6 @@ export async function audit(context: Context, options: AuditOptions): Promise<nu
     output.print(tableWithText(context, columns, rows))
   }
   return exitCodes.ok
-}
-
-/** A context may know only one of them. `away`: they answer neither this command nor their leader, and are not waited for. */
-async function membersOf(known: readonly string[]) {
-  const statuses = await Promise.all(known.map((address) => placementStatus(address)))
-  const members = statuses.flatMap((status) => status?.members ?? [])
-  const isMissed = (address: string) =>
-    members.some((member) => member.address === address && member.lastContactMs > lookMs)
-  const away = known.filter((address, at) => statuses[at] === undefined && isMissed(address))
-  const all = new Set([...known, ...members.map(({ address }) => address)])
-  return { addresses: [...all].filter((address) => !away.includes(address)), away }
 }
 
 function changeOf({ action, subject, before, after, changed = [] }: AuditEntry): string {

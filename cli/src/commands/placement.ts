@@ -165,7 +165,8 @@ export async function placementTransfer(
 
 /** Each sample by its name and labels, as Prometheus writes them. */
 async function withMetrics(member: MemberView) {
-  const text = (await placementMetrics(member.address)) ?? ''
+  const hasAnswered = member.appliedIndex !== null
+  const text = (hasAnswered ? await placementMetrics(member.address) : undefined) ?? ''
   const samples = text.split('\n').flatMap((line): [string, number | string][] => {
     const [, name = '', value = ''] = /^([^#\s].*) (\S+)$/.exec(line) ?? []
     if (name === '') return []
@@ -229,7 +230,7 @@ function formatMembers(members: readonly MemberView[], { output, format }: Conte
   const numbers = ['APPLIED', 'LAG', 'CONTACT', 'SNAPSHOT']
   const columns = [
     ...['NODE', 'ADDRESS', 'ROLE', 'STATE'].map(asColumn),
-    ...numbers.map((title) => ({ title, right: true })),
+    ...numbers.map((title) => ({ title, right: true, isExtra: title === 'SNAPSHOT' })),
   ]
   const rows = members.map((member) => {
     const { node, address, role, state, appliedIndex, lag, lastContactMs, snapshotIndex } = member
@@ -283,7 +284,10 @@ async function orNoLeader(
 }
 
 /** Nobody has answered. */
-export function silent(addresses: readonly string[], { unknown }: Center): CliError {
+export function silent(
+  addresses: readonly string[],
+  { unknown }: Pick<Center, 'unknown'>,
+): CliError {
   return unknown.size > 0 ? noAnswer('the Placement Center') : unreachable(addresses)
 }
 
