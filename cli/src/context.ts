@@ -61,9 +61,12 @@ export function requireCluster(context: Context, named: string | undefined): Clu
 export function requireOwnCluster(context: Context, named: string | undefined): ClusterState {
   const state = requireCluster(context, named)
   if (state.isElsewhere !== true) return state
-  throw usageError(
-    `${state.name} runs on other machines: its processes are started and stopped there`,
-  )
+  throw new CliError('USAGE', {
+    message: `${state.name} runs on other machines, and this command is for processes of this one`,
+    cause: 'its processes are started, stopped and read there: systemctl, journalctl, kubectl',
+    hint: 'robust cluster status, events or drain; --name local means a cluster of this machine',
+    exit: exitCodes.usage,
+  })
 }
 
 /** The same, of a cluster whose nodes can be started and stopped one by one. */

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { createStateStore } from './cluster/state.ts'
+import { type ClusterState, createStateStore } from './cluster/state.ts'
 import { planCluster } from './commands/cluster-plan.ts'
 import { EXAMPLE_COMMANDS } from './examples.ts'
 import { VERSION } from './program.ts'
@@ -175,6 +175,18 @@ describe('run', () => {
     expect(result.stderr).toContain(`error[${id}] `)
     expect(result.exit).toBe(exit)
   })
+
+  test.each(['up', 'down', 'kill broker-1', 'logs broker-1', 'heal'])(
+    'cluster %s says what to do instead for a cluster of other machines',
+    async (line) => {
+      knownCluster('prod')
+      const store = createStateStore(home)
+      store.write({ ...(store.read('prod') as ClusterState), nodes: [], isElsewhere: true })
+      const { exit, stderr } = await robust('cluster', ...line.split(' '), '--name', 'prod')
+      expect(exit).toBe(64)
+      expect(stderr).toMatch(/prod runs on other machines.*systemctl.*\ntry: .*--name local/s)
+    },
+  )
 
   test('down --purge of a cluster that is down leaves no file', async () => {
     knownCluster()
