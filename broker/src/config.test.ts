@@ -22,6 +22,23 @@ describe('parseBrokerConfig', () => {
     },
   )
 
+  test.each([
+    ['500ms', 0.5],
+    ['30', 30],
+    ['30s', 30],
+    ['2m', 120],
+    ['1d', 86_400],
+  ])('--startup-timeout %s is a time as in every command', (time, seconds) => {
+    expect(parse('--startup-timeout', time).startupTimeoutSeconds).toBe(seconds)
+  })
+
+  test.each(['', 'soon', '1e3', '25h'])(
+    '--startup-timeout "%s" is refused as it was typed',
+    (time) => {
+      expect(() => parse('--startup-timeout', time)).toThrow(`${time} is not a time`)
+    },
+  )
+
   test('--host opens no port but those of clients', () => {
     const config = parse('--host', '0.0.0.0', '--advertise-host', 'b1', '--http-port', '8080')
     expect(config).toMatchObject({ internalHost: '127.0.0.1', httpHost: '127.0.0.1' })

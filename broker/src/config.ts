@@ -2,6 +2,7 @@
 
 import { parseArgs } from 'node:util'
 import {
+  fittedUsage,
   isEveryInterface,
   isLoopbackInterface,
   LOOPBACK,
@@ -19,7 +20,8 @@ export class ConfigError extends Error {
   }
 }
 
-export const BROKER_USAGE = `robust broker start --placement HOST:PORT[,HOST:PORT...] --storage URL [options]
+export const BROKER_USAGE =
+  fittedUsage(`robust broker start --placement HOST:PORT,... --storage URL [options]
 robust broker start --join TOKEN --data DIR [options]
 
   --config FILE            a YAML file with these flags in its section broker; the command line wins
@@ -49,8 +51,8 @@ ${protocolUsage()}
   --http-tls               HTTPS on that port; needs --tls-cert and --tls-key
   --supervisor PATH        Unix socket of who may end and start the processes of this cluster, for the console (none)
   --packet-bytes-max N     largest MQTT packet (8388608)
-  --startup-timeout TIME   30s, 2m: give up with exit code 69 after so long without Placement Center or storage (never)
-  --log-level LEVEL        debug, info, warn or error (info)`
+  --startup-timeout TIME   30s, 500ms, 2m: give up with exit code 69 after so long without Placement Center or storage (never)
+  --log-level LEVEL        debug, info, warn or error (info)`)
 
 function protocolUsage(): string {
   const line = (flag: string, text: string): string => `  --${flag}`.padEnd(26).concat(' ', text)
@@ -115,11 +117,7 @@ export function parseBrokerConfig(args: readonly string[]): BrokerConfig {
       fallback: PACKET_BYTES_MAX,
       max: PACKET_BYTES_LIMIT,
     }),
-    startupTimeoutSeconds: integer(inSeconds(values['startup-timeout']), {
-      name: '--startup-timeout',
-      fallback: 0,
-      max: 86_400,
-    }),
+    startupTimeoutSeconds: seconds(values['startup-timeout'] ?? '0', '--startup-timeout'),
     logLevel: values['log-level'] ?? 'info',
   }
 }
@@ -259,11 +257,21 @@ function port(value: string | undefined, name: string): number | undefined {
   return value === undefined ? undefined : integer(value, { name, fallback: 0, max: 65_535 })
 }
 
-const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600 }
+const DAY_MS = 86_400_000
+const UNIT_MS: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1_000,
+  m: 60_000,
+  h: 3_600_000,
+  d: DAY_MS,
+}
 
-/** A number without a unit is seconds already. */
-function inSeconds(time: string | undefined): string | undefined {
-  return time?.replace(/^(\d+)([smh])$/, (_, count, unit) => `${count * (UNIT_SECONDS[unit] ?? 1)}`)
+/** A time has the form that every command takes, where a bare number is seconds. */
+function seconds(time: string, name: string): number {
+  const [, count, unit = 's'] = /^(\d+)(ms|s|m|h|d)?$/.exec(time) ?? []
+  const ms = Number(count) * (UNIT_MS[unit] ?? Number.NaN)
+  if (ms <= DAY_MS) return ms / 1_000
+  throw new ConfigError(`${name} ${time} is not a time up to 24h, like 30s, 500ms or 2m`)
 }
 
 function integer(

@@ -1,6 +1,6 @@
 /** The Placement Center's settings: flags, defaults, validation. Everything below receives plain values. */
 import { parseArgs } from 'node:util'
-import { type InternalTlsConfig, refusalOfInternal } from '@robust/proto'
+import { fittedUsage, type InternalTlsConfig, refusalOfInternal } from '@robust/proto'
 import { GENERATION_MAX } from './metadata/revision.ts'
 
 export interface PlacementMemberAddress {
@@ -62,7 +62,7 @@ export class ConfigError extends Error {
   override readonly name = 'ConfigError'
 }
 
-export const PLACEMENT_USAGE = `robust placement start --data DIR [options]
+export const PLACEMENT_USAGE = fittedUsage(`robust placement start --data DIR [options]
 
   --config FILE            a YAML file with these flags in its section placement; the command line wins
   --data DIR               where the log and its snapshots are kept
@@ -83,7 +83,7 @@ export const PLACEMENT_USAGE = `robust placement start --data DIR [options]
   --cluster-id ID          default: kept in the data folder, robust the first time
   --shards N               shards of a new cluster, never changed later (64)
   --preset NAME            dev (heartbeat 500 ms, time-out 3 s) or production (2 s, 8 s) (dev)
-  --log-level LEVEL        debug, info, warn or error (info)`
+  --log-level LEVEL        debug, info, warn or error (info)`)
 
 const SHARDS_MAX = 16_384
 const ADDRESS = /^(.+):(\d{1,5})$/

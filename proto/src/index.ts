@@ -122,3 +122,4 @@ export {
   type TopicValue,
   topicValue,
 } from './topics.ts'
+export { fittedUsage } from './usage.ts'

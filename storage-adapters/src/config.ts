@@ -1,5 +1,6 @@
 /** Settings of a storage node, from its command line. The only place with their defaults. */
 import { parseArgs } from 'node:util'
+import { fittedUsage } from '@robust/proto'
 
 export interface StorageNodeConfig {
   /** The interface for gRPC and links. */
@@ -23,7 +24,7 @@ export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
 
-export const STORAGE_USAGE = `robust storage start --url URL [options]
+export const STORAGE_USAGE = fittedUsage(`robust storage start --url URL [options]
 
   --config FILE            a YAML file with these flags in its section storage; the command line wins
   --url URL                leveldb:PATH, memory: or redis://HOST:PORT
@@ -34,7 +35,7 @@ export const STORAGE_USAGE = `robust storage start --url URL [options]
   --http-host HOST         interface for --http-port (127.0.0.1)
   --http-port PORT         /livez, /readyz and /metrics (off)
   --durability LEVEL       strict: refuse storage that could lose what it acknowledged (as-configured)
-  --accept-data-loss       go on with what is left of damaged shards`
+  --accept-data-loss       go on with what is left of damaged shards`)
 
 /** Throws UsageError, saying which flag is wrong. */
 export function parseStorageConfig(args: readonly string[]): StorageNodeConfig {

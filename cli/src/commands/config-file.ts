@@ -29,6 +29,7 @@ interface Flag extends ValueType {
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== ''
 const TEXT = { schema: { type: 'string', minLength: 1 }, wanted: 'a text', accepts: isText }
 const ADDRESS = /^.+:\d{1,5}$/
+const TIME = /^\d+(ms|s|m|h|d)?$/
 
 function wholeUpTo(maximum: number): ValueType {
   return {
@@ -52,7 +53,16 @@ const TYPES: Readonly<Record<string, ValueType>> = {
   PORT: wholeUpTo(65_535),
   K: wholeUpTo(65_535),
   N: wholeUpTo(2 ** 32),
-  S: wholeUpTo(86_400),
+  TIME: {
+    schema: {
+      anyOf: [
+        { type: 'string', pattern: TIME.source },
+        { type: 'integer', minimum: 0 },
+      ],
+    },
+    wanted: 'a time like 30s, 500ms or 2m',
+    accepts: (value) => typeof value !== 'object' && TIME.test(String(value)),
+  },
   'HOST:PORT': {
     schema: { type: 'string', pattern: ADDRESS.source },
     wanted: 'HOST:PORT',

@@ -6,6 +6,7 @@ import type { BrokerConfig } from '@robust/broker'
 import { LISTENERS, type ListenerDefinition } from '@robust/broker/protocols'
 import type { PlacementConfig, PlacementPreset } from '@robust/placement'
 import {
+  fittedUsage,
   type InternalTlsConfig,
   isEveryInterface,
   LOOPBACK,
@@ -39,7 +40,7 @@ export interface ServerConfig {
   readonly logLevel: string
 }
 
-export const SERVER_USAGE = `robust server start [options]
+export const SERVER_USAGE = fittedUsage(`robust server start [options]
 
 One process with all roles: Placement Center, storage and broker.
 
@@ -60,7 +61,7 @@ One process with all roles: Placement Center, storage and broker.
   --tls-cert FILE        PEM certificate: every protocol over TLS too
   --tls-key FILE         its key
   --port-offset K        added to every standard port (0)
-  --log-level LEVEL      debug, info, warn or error (warn)`
+  --log-level LEVEL      debug, info, warn or error (warn)`)
 
 const PORT_MAX = 65_535
 const PACKET_BYTES_MAX = 8 * 1024 * 1024

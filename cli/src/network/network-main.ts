@@ -3,17 +3,19 @@
 import { createHash } from 'node:crypto'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { parseArgs } from 'node:util'
+import { fittedUsage } from '@robust/proto'
 import { usageError } from '../errors.ts'
 import { type Front, LinkProxy } from './link-proxy.ts'
 import { parseRules } from './link-rules.ts'
 import { PeerNames } from './peer-names.ts'
 
-const NETWORK_USAGE = `robust network start --http-port PORT --front NODE=PORT:INNER [--front ...] [options]
+export const NETWORK_USAGE =
+  fittedUsage(`robust network start --http-port PORT --front NODE=PORT:INNER [options]
 
   --host HOST              interface to listen on, and where the nodes are (127.0.0.1)
   --http-port PORT         GET and PUT /rules, PUT /fronts
   --front NODE=PORT:INNER  others reach the node at PORT, it listens at INNER; may be repeated
-  --seed N                 of delays and losses (1)`
+  --seed N                 of delays and losses (1)`)
 
 const BODY_BYTES_MAX = 1024 * 1024
 
