@@ -27,6 +27,7 @@ export async function startAdminHttp(options: AdminHttpOptions): Promise<HttpSer
   })
   const cluster: ClusterPort = {
     summary: () => summaryOf(options),
+    checkedSummary: () => checkedSummaryOf(options, (node) => others.inspect(node)),
     inspect: (node) => others.inspect(node),
     clients: (page) => others.clients(page),
     departures: (page) => others.departures(page),
@@ -98,27 +99,46 @@ export function readinessOf({
   return { ready: checks.every(({ ok }) => ok), checks }
 }
 
-export function summaryOf({
-  nodeId,
-  metadata,
-  placement,
-  shards: host,
-  pressure,
-  mesh,
-}: AdminHttpOptions): ClusterSummary {
-  const own = new Map(host.states().map(({ shard, state }) => [shard, state]))
+type ShardStates = readonly { readonly shard: number; readonly state: string }[]
+
+/** Whoever asks how the cluster is does not wait longer for a broker that may be frozen. */
+const OWNERS_MS = 1_000
+
+/** Only its owner knows that it has dropped a shard. For an owner that does not answer, the metadata's word counts. */
+export async function checkedSummaryOf(
+  options: AdminHttpOptions,
+  inspect: (node: string) => Promise<{ readonly shards: ShardStates }>,
+): Promise<ClusterSummary> {
+  const told = new Map<string, ShardStates>()
+  const others = options.metadata.nodes().filter(({ nodeId }) => nodeId !== options.nodeId)
+  const asked = others.map(async ({ nodeId }) => told.set(nodeId, (await inspect(nodeId)).shards))
+  await new Promise((resolve) => {
+    setTimeout(resolve, OWNERS_MS).unref()
+    void Promise.allSettled(asked).then(resolve)
+  })
+  return summaryOf(options, told)
+}
+
+function summaryOf(
+  { nodeId, metadata, placement, shards: host, pressure, mesh }: AdminHttpOptions,
+  others: ReadonlyMap<string, ShardStates> = new Map(),
+): ClusterSummary {
+  const told = new Map<string, ShardStates>([[nodeId, host.states()], ...others])
   const isServed = ({ shard, owner }: placementApi.Shard) =>
-    owner !== nodeId || own.get(shard) === 'open'
+    told.get(owner)?.some((one) => one.shard === shard && one.state === 'open') ?? true
   const shards = countShards(
     metadata.shards().map((one) => ({ ...one, opened: one.opened && isServed(one) })),
   )
-  const lost = [...own.values()].filter((state) => state === 'data-loss').length
+  const losses = Array.from(told, ([node, states]) => {
+    return { node, count: states.filter(({ state }) => state === 'data-loss').length }
+  }).filter(({ count }) => count > 0)
+  const lost = losses.reduce((sum, { count }) => sum + count, 0)
   const brokers = brokersOf(metadata)
   const critical = [
     ...(placement.leaseValid ? [] : ['the Placement Center does not answer this broker']),
     ...(host.storageAvailable ? [] : ['storage does not answer this broker']),
     ...(shards.free > 0 ? [`${shards.free} shards have no owner`] : []),
-    ...(lost > 0 ? [`${lost} shards of ${nodeId} have lost data`] : []),
+    ...losses.map(({ node, count }) => `${count} shards of ${node} have lost data`),
   ]
   const degraded = [
     ...(shards.granted > lost ? [`${shards.granted - lost} shards are being opened`] : []),

@@ -156,7 +156,7 @@ function registerCluster(app: FastifyInstance, cluster: ClusterPort): void {
   app.get(
     '/cluster',
     described({ tag, summary: 'The cluster and its health', answer: 'Cluster' }),
-    () => Promise.resolve(cluster.summary()),
+    () => cluster.checkedSummary(),
   )
   app.get<Asked>(
     '/bridges',

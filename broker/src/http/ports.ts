@@ -60,6 +60,8 @@ export interface ClusterSummary {
 /** Calls to the whole cluster. They reject with BrokerError. */
 export interface ClusterPort {
   summary(): ClusterSummary
+  /** The same, with what the other brokers say of their shards. */
+  checkedSummary(): Promise<ClusterSummary>
   inspect(node: string): Promise<control.InspectReply>
   clients(page: Page): Promise<JoinedPage<admin.Client>>
   sessions(page: Page): Promise<JoinedPage<admin.SessionState>>

@@ -100,6 +100,7 @@ const log: object[] = []
 
 const cluster: ClusterPort = {
   summary: () => SUMMARY,
+  checkedSummary: async () => SUMMARY,
   inspect: () => Promise.reject(new BrokerError('UNAVAILABLE', 'b1 does not answer')),
   clients: (page) => {
     asked.push(page)
