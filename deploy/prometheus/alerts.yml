@@ -13,6 +13,11 @@ groups:
         annotations:
           summary: "{{ $labels.node }} takes no clients"
           action: "its /readyz says why"
+      - alert: RobustShardsLostData
+        expr: robust_shards{state="data-loss"} > 0
+        annotations:
+          summary: "{{ $labels.node }} does not serve {{ $value }} shards, since their data is damaged or older than it was"
+          action: "DATA_LOSS in its log says which; robust storage verify, and docs/operations.md"
       - alert: RobustNoLeader
         expr: max(raft_has_leader) == 0
         for: 30s
