@@ -61,6 +61,8 @@ test('/readyz of an idle cluster is 503 while storage is dead, and names it', as
   await robust('cluster', 'restart', 'storage-1')
   await expect.poll(readiness, SLOW).toEqual(['200', '200'])
   await expect.poll(() => said('topic'), SLOW).toBe('0 ')
+  const events = async () => (await cluster.robust('cluster', 'events')).stdout
+  await expect.poll(events, SLOW).toMatch(/You killed storage-1\n.*You started storage-1/s)
 })
 
 test('topic read --follow waits for storage and shows each record once, while pub gives up', async () => {

@@ -91,11 +91,13 @@ async function run(
     ...(options.duration !== undefined && { durationMs: options.duration }),
     ...(options.clients !== undefined && { clients: options.clients }),
     onProgress: ({ atMs, faults, acknowledged, unknown }) => {
-      const counts = `${acknowledged} acknowledged, ${unknown} unknown, ${faults} faults`
+      const counts = `${acknowledged} acknowledged, ${unknown} unknown, ${faultsOf(faults)}`
       output.status(`${(atMs / 1000).toFixed(1).padStart(7)} s  ${counts}`)
     },
     say: ({ atMs, text: what }) => {
-      if (isTable) output.print(`${(atMs / 1000).toFixed(1).padStart(7)} s  ${what}`)
+      const time = `${(atMs / 1000).toFixed(1).padStart(7)} s  `
+      const lines = wrapped(what, (output.columns ?? LINE_WIDTH) - time.length)
+      if (isTable) output.print(time + lines.join(`\n${' '.repeat(time.length)}`))
     },
   }).catch((error: unknown) => {
     if (error instanceof ScenarioError) throw badScenario(error.message)
@@ -116,6 +118,10 @@ async function run(
   if (signal.aborted) throw interrupted(signal.reason)
   if (!isGood(report)) return exitCodes.failed
   return report.notInflicted.length > 0 ? exitCodes.tryAgain : exitCodes.ok
+}
+
+function faultsOf(count: number): string {
+  return count === 1 ? '1 fault' : `${count} faults`
 }
 
 /** Whether disks or clocks are broken. What is no scenario is found out later. */
@@ -168,7 +174,7 @@ function conclusion(
   if (!isGood(report)) return `${paint.red('BROKEN')}  see above (seed ${seed})`
   const missed = report.notInflicted.length
   return missed === 0
-    ? `${paint.green('kept')}  every promise, through ${faults} faults (seed ${seed})`
+    ? `${paint.green('kept')}  every promise, through ${faultsOf(faults)} (seed ${seed})`
     : `${paint.red('INCOMPLETE')}  every promise was kept, but ${missed} of what was to be done was not (seed ${seed})`
 }
 

@@ -97,6 +97,8 @@ export async function restartNode(
         timeoutMs: options.timeout * 1000,
         alone: true,
       })
+      // A broker's return is an event of its own.
+      if (node.role !== 'broker') await tell(launched, node.name, 'started')
       return {
         did: wasRunning ? 'restarted' : 'started',
         node: launched.nodes.find(({ name }) => name === node.name) ?? node,
@@ -105,13 +107,18 @@ export async function restartNode(
   })
 }
 
-/** Before it happens: the node may be the one that keeps the events. */
+/** An end is told before it happens: the node may be the one that keeps the events. */
 function tell(state: ClusterState, subject: string, done: keyof typeof EVENTS): Promise<void> {
   const reason = `you ${done} ${subject}`
   return noteAction(placementOf(state), { kind: EVENTS[done], subject, reason })
 }
 
-const EVENTS = { killed: 'NodeKilled', paused: 'NodePaused', resumed: 'NodeResumed' } as const
+const EVENTS = {
+  killed: 'NodeKilled',
+  paused: 'NodePaused',
+  resumed: 'NodeResumed',
+  started: 'NodeStarted',
+} as const
 
 /** NODE as the user wrote it: a name, or `leader`. Throws NO_SUCH_NODE, and like requireLeader. */
 export async function findNode(state: ClusterState, wanted: string): Promise<NodeRecord> {
