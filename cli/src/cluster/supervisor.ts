@@ -28,8 +28,9 @@ export function withSupervisor(state: ClusterState, home: string): ClusterState 
   makeFolder(state.logDir, 'log folder')
   const log = openSync(eventsFile(state), 'a')
   try {
-    const command = [process.execPath, PROGRAM, 'cluster', 'supervise', '--name', state.name]
-    const child = spawn('env', [`ROBUST_HOME=${home}`, ...command], {
+    const child = spawn(process.execPath, [PROGRAM, 'cluster', 'supervise', '--name', state.name], {
+      // biome-ignore lint/style/noProcessEnv: it is passed on unread, and a machine may lack the program env.
+      env: { ...process.env, ROBUST_HOME: home },
       detached: true,
       stdio: ['ignore', log, log],
       cwd: state.logDir,
