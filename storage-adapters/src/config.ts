@@ -1,6 +1,5 @@
 /** Settings of a storage node, from its command line. The only place with their defaults. */
 import { parseArgs } from 'node:util'
-import { fittedUsage } from '@robust/proto'
 
 export interface StorageNodeConfig {
   /** The interface for gRPC and links. */
@@ -24,18 +23,23 @@ export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
 
-export const STORAGE_USAGE = fittedUsage(`robust storage start --url URL [options]
+export const STORAGE_USAGE = `robust storage start --url URL [options]
 
-  --config FILE            a YAML file with these flags in its section storage; the command line wins
+  --config FILE            a YAML file with these flags in its section storage;
+                           the command line wins
   --url URL                leveldb:PATH, memory: or redis://HOST:PORT
   --listen HOST:PORT       where brokers reach this node (127.0.0.1:1778)
-  --join TOKEN             from "robust cluster token create"; brings certificates
-  --internal-tls DIR       folder with tls.crt, tls.key and ca.crt: links by mutual TLS only
-  --insecure-internal      take plain connections too, from whoever reaches --listen
+  --join TOKEN             from "robust cluster token create"; brings
+                           certificates
+  --internal-tls DIR       folder with tls.crt, tls.key and ca.crt: links by
+                           mutual TLS only
+  --insecure-internal      take plain connections too, from whoever reaches
+                           --listen
   --http-host HOST         interface for --http-port (127.0.0.1)
   --http-port PORT         /livez, /readyz and /metrics (off)
-  --durability LEVEL       strict: refuse storage that could lose what it acknowledged (as-configured)
-  --accept-data-loss       go on with what is left of damaged shards`)
+  --durability LEVEL       strict: refuse storage that could lose what it
+                           acknowledged (as-configured)
+  --accept-data-loss       go on with what is left of damaged shards`
 
 /** Throws UsageError, saying which flag is wrong. */
 export function parseStorageConfig(args: readonly string[]): StorageNodeConfig {
