@@ -23,7 +23,7 @@ export interface Center {
 export async function lookAtCenter(addresses: readonly string[]): Promise<Center> {
   let center = centerOf(new Map(addresses.map((address) => [address, { kind: 'unknown' }])))
   for (const deadlineMs of TRIES_MS) {
-    // Those that have answered are asked again too, since the leader may miss somebody by now.
+    // Every node is asked again, since the leader may miss somebody by now.
     center = centerOf(await askAgain(center.answers, deadlineMs))
     const missed = (center.leader?.members ?? [])
       .filter(({ healthy, lastContactMs }) => healthy === false && lastContactMs > lookMs)
