@@ -149,3 +149,17 @@ test('a broker that comes by a token has joined, and is not back', () => {
     'b has joined',
   ])
 })
+
+test('storiesOf tells of lost data, also when it is found in shards that a broker has left', () => {
+  expect(
+    told(
+      [1_000, 'NodeRemoved', 'broker-1', 'deregistered', [1, 2]],
+      [1_050, 'ShardDataLoss', 'broker-2', 'commit 3 was acknowledged, storage has 1', [1]],
+      [1_060, 'ShardDataLoss', 'broker-2', 'commit 1 was acknowledged, storage has 0', [2]],
+      [1_100, 'ShardsOpened', 'broker-2', '', [1, 2]],
+    ),
+  ).toEqual([
+    'broker-1 left; its 2 shards had no owner for 100 ms and are with broker-2 now',
+    'broker-2 reports lost data in 2 shards, the first: commit 3 was acknowledged, storage has 1',
+  ])
+})

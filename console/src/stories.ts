@@ -81,7 +81,7 @@ function tell(event: ClusterEvent, around: Around): Told {
     case 'SettingChanged':
       return plain(event, `Setting ${subject}: ${reason}`)
     case 'ShardDataLoss':
-      return { tone: 'bad', text: `${subject} reports lost data: ${reason}`, events: [event] }
+      return dataLoss(event, around)
     case 'NodeKilled':
     case 'NodePaused':
       return { tone: 'bad', text: sentence(reason), events: [event] }
@@ -97,6 +97,17 @@ function tell(event: ClusterEvent, around: Around): Told {
 
 function plain(event: ClusterEvent, text: string): Told {
   return { tone: 'plain', text, events: [event] }
+}
+
+/** Storage that has gone back costs many shards at once, and each has its event. */
+function dataLoss(event: ClusterEvent, { after }: Around): Told {
+  const { kind, subject, reason, timeMs } = event
+  const more = after.filter(
+    (next) => next.kind === kind && next.subject === subject && next.timeMs - timeMs < TOGETHER_MS,
+  )
+  const where = more.length === 0 ? '' : ` in ${more.length + 1} shards, the first`
+  const text = `${subject} reports lost data${where}: ${reason}`
+  return { tone: 'bad', text, events: [event, ...more] }
 }
 
 function overdue(event: ClusterEvent, done: string): Told {
@@ -154,7 +165,7 @@ function loss(event: ClusterEvent, after: readonly ClusterEvent[]): Pick<Story, 
   const owners = new Set<string>()
   for (const next of after) {
     const ours = next.shards.filter((shard) => left.has(shard))
-    if (ours.length === 0) continue
+    if (ours.length === 0 || next.kind === 'ShardDataLoss') continue
     parts.push(next)
     if (next.kind !== 'ShardsOpened') continue
     for (const shard of ours) left.delete(shard)
