@@ -4,7 +4,8 @@ import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { type LinkRule, parseRules } from './link-rules.ts'
 
-const ANSWER_MS = 2_000
+/** The first `fetch` of a process loads its code within this time, which takes seconds on a busy machine. */
+const ANSWER_MS = 10_000
 
 /**
  * Answers the rules that hold afterwards. Throws LINKS_NOT_BREAKABLE when the nodes reach each other directly,
