@@ -276,13 +276,17 @@ export class Messaging {
     { queues, addresses, delayedAddresses = [], stamps }: Routing & Stamped,
   ): Promise<void> {
     const streams = queues.filter(({ isStream }) => isStream === true)
+    // Whoever wants two of the addresses gets both copies, so each has a token of its own.
+    const copyFor = (address: string, at: number): Message => {
+      const copy = withAddress(message, address)
+      return at === 0 || copy.token === '' ? copy : { ...copy, token: `${copy.token}/${at}` }
+    }
     const now = addresses.map((address, at) => {
-      const addressed = withAddress(message, address)
       const all = this.#router.routeWith(at === 0 ? streams : NO_QUEUES, address)
-      return this.#deliver(addressed, { ...all, queues: NO_QUEUES }, stamps)
+      return this.#deliver(copyFor(address, at), { ...all, queues: NO_QUEUES }, stamps)
     })
-    const later = delayedAddresses.map(({ address, delayMs }) =>
-      this.schedule(withAddress(message, address), message.timestampMs + delayMs),
+    const later = delayedAddresses.map(({ address, delayMs }, at) =>
+      this.schedule(copyFor(address, 1 + addresses.length + at), message.timestampMs + delayMs),
     )
     if (addresses.length === 0 && streams.length > 0) {
       now.push(this.#forward(message, this.#router.routeWith(streams, ''), stamps))

@@ -13,6 +13,10 @@ export const NEUTRAL = 'headers'
 const PROPERTIES = '-properties'
 
 const MESSAGE_ID = 'message-id'
+export const MOVED_FROM = 'moved-from'
+
+/** A token that begins so is a broker's own name for a message that it may send again. Clients do not get it as an id. */
+export const MOVE_TOKEN = 'moved:'
 
 /** The header that becomes the record's key. */
 const KEY = 'key'
@@ -49,7 +53,7 @@ const OWN: ReadonlySet<string> = new Set([
   'sequence',
   'sent-at',
   'dead-letters',
-  'moved-from',
+  MOVED_FROM,
   'left-annotations',
   'published-exchange',
   'published-key',
@@ -74,7 +78,7 @@ export function toSharedRecord(message: Message, shared: readonly RecordHeader[]
     const [name] = header
     if (isForeign(name)) headers.push(header)
   }
-  if (message.token !== '') headers.push(['moved-from', utf8(message.token)])
+  if (message.token !== '' && !isMove(message)) headers.push([MOVED_FROM, utf8(message.token)])
   return { ...record, headers }
 }
 
@@ -89,9 +93,15 @@ export function isForeign(name: string): boolean {
  */
 function toReadableRecord(message: Message): NewRecord {
   const record = namedRecord(message, unqualified(message.address), unqualified(message.publisher))
+  // The token is the last header.
+  if (isMove(message)) record.headers.splice(-1, 1, [MOVED_FROM, utf8(message.token)])
   if (message.protocol !== NEUTRAL) return record
   const own = propertiesOf(NEUTRAL)
   return { ...record, headers: record.headers.filter(([name]) => name !== own) }
+}
+
+function isMove({ token }: Message): boolean {
+  return token.startsWith(MOVE_TOKEN)
 }
 
 /** `identifiers`: of the matching subscriptions, for a record in a session's inbox. */

@@ -144,7 +144,7 @@ export class Departures {
     }
     for (const [to, group] of byTarget) if (!(await this.#send(to, group))) complete = false
     for (const letter of letters) {
-      // Subscribers cannot tell a repetition, so they come last.
+      // Live subscribers cannot tell a repetition, so they come last.
       if (letter.left > 1) continue
       await letter.publish?.()
       this.#arrived(letter)
@@ -202,7 +202,8 @@ export class Departures {
     if (moved === undefined) throw new Error('a dead letter for an exchange has no circle yet')
     const origin = firstQueueOf(moved) ?? queue
     const routingKey = deadLettersOf(moved)[0]?.leftBy?.routingKey
-    const route = routeLetter(moved, { from: queue, origin, exchange, routingKey })
+    const named = this.#named(entry, moved)
+    const route = routeLetter(named, { from: queue, origin, exchange, routingKey })
     if (route === undefined) return 'later'
     const queues = route.queues.filter((bound) => !isInCircle(moved, bound.queue))
     const { publish } = route
@@ -212,7 +213,6 @@ export class Departures {
       return undefined
     }
     const letter: Letter = { entry, parcels: [], left, isRouted: true, publish }
-    const named = this.#named(entry, moved)
     for (const { queue: target, delayMs = 0 } of queues) {
       const deliverAt = { [HEADER.deliverAt]: String(nowMs + delayMs) }
       const own = delayMs > 0 ? withHeaders(named, deliverAt) : named

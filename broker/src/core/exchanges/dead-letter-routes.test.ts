@@ -2,10 +2,12 @@
 
 import { createMemoryStorage } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test } from 'vitest'
+import { ConsumerProbe } from '../../testing/consumer-probe.ts'
 import { CoreCluster, type CoreNode, TestClient, wanting } from '../../testing/core-cluster.ts'
 import type { QueuePolicy } from '../queues/queue-policy.ts'
 import type { Received } from '../queues/queue-requests.ts'
 import { shardOf } from '../shard-hash.ts'
+import { partitionOf } from '../topics/topic.ts'
 
 let cluster: CoreCluster
 let a: CoreNode
@@ -172,5 +174,45 @@ describe('dead letters by an exchange', () => {
     const letters = await receive('watcher')
     expect(valuesOf(letters)).toEqual(['m'])
     expect(letters[0]?.record.headers.map(([name]) => name)).toContain('dead-letters')
+  })
+})
+
+describe('dead letters for streams', () => {
+  /** Makes a stream that is bound to `dlx`, and whose log is on the shard. */
+  async function streamAt(shard: number): Promise<string> {
+    const stream = { retentionMs: undefined, retentionBytes: undefined, segmentBytes: undefined }
+    for (let at = 0; ; at++) {
+      const name = `stream${shard}-${at}`
+      await done(a.queues.client.create(name, { stream }))
+      const topic = cluster.topics.get('default', name)
+      if (topic === undefined || partitionOf(topic, 0, 4).shard !== shard) continue
+      await bind('dlx', name, '')
+      return name
+    }
+  }
+
+  async function read(queue: string): Promise<readonly string[]> {
+    const probe = await ConsumerProbe.open(b, { queue, credit: 9, from: { kind: 'first' } })
+    await cluster.clock.advance(100)
+    return probe.values
+  }
+
+  test.each([
+    ['stays', 1],
+    ['dies too', 2],
+  ])('come once when the owner of their queue dies, and that of the stream %s', async (_, at) => {
+    const source = namesApart(4).find((name) => shardOf('queue', name, 4) === 0) ?? ''
+    await exchange('dlx', 'fanout')
+    await create(source, { deadLetterExchange: 'dlx' })
+    const [early, late] = [await streamAt(at), await streamAt(3)]
+    await send(source, '1', '2')
+    await cluster.disown(3)
+    await reject(source)
+    await cluster.clock.advance(100)
+    expect(await read(early)).toEqual(['1'])
+    await cluster.kill('a')
+    for (const shard of [0, 2, 3]) await cluster.own(shard, 'b')
+    await cluster.clock.advance(2_000)
+    for (const name of [early, late]) expect(await read(name)).toEqual(['1', '2'])
   })
 })

@@ -8,7 +8,7 @@ import { type MessageMappings, neutral } from '../message-mappings.ts'
 import { HEADER, textHeader } from '../queues/headers.ts'
 import { queueNameOf, tenantOf } from '../queues/queue-key.ts'
 import type { BoundQueue } from '../queues/queue-table.ts'
-import { fromRecord, isForeign } from '../record.ts'
+import { fromRecord, isForeign, MOVE_TOKEN } from '../record.ts'
 import type { Router } from '../router.ts'
 import { swapped } from './address-key.ts'
 import type { Arguments, Routing, RoutingRequest } from './exchanges.ts'
@@ -111,6 +111,9 @@ function published(record: NewRecord, message: Message): Message {
   const isNative = message.protocol !== ''
   const own = neutral(record.headers.filter(([name]) => isForeign(name)))
   const { protocol, properties } = isNative ? message : own
-  const plain = { qos: 1, retain: false, token: '', expiresAtMs: 0 } as const
+  // The next owner of its queue gives it the same token, by which logs and sessions take it once.
+  const move = textHeader(record, HEADER.movedFrom)
+  const token = move === undefined ? '' : `${MOVE_TOKEN}${move}`
+  const plain = { qos: 1, retain: false, token, expiresAtMs: 0 } as const
   return { ...withAddress(message, ''), ...plain, protocol, properties }
 }

@@ -1,11 +1,17 @@
 /**
- * Tokens of the newest exactly-once messages in a log, by which a repetition is known: whoever published one sends it
+ * Tokens of the newest exactly-once messages and dead letters in a log, by which a repetition is known: whoever published one sends it
  * again when the owner of the log dies before its answer. Kept with the log like its producers: stored when a segment is
  * closed, read from the records of the open one.
  */
-import { attributes, batchAttribute, decodeRecordBatch } from '@robust/storage-adapters'
+import {
+  attributes,
+  batchAttribute,
+  decodeRecordBatch,
+  type NewRecord,
+} from '@robust/storage-adapters'
 import { TOKENS_REMEMBERED_MAX } from '../limits.ts'
-import { cameByAddress, fromRecord } from '../record.ts'
+import { textHeader } from '../queues/headers.ts'
+import { cameByAddress, fromRecord, MOVED_FROM } from '../record.ts'
 
 export class MessageTokens {
   /** The oldest first. */
@@ -45,9 +51,9 @@ export class MessageTokens {
   noteBatch(batch: Uint8Array): void {
     if (attributes(batch) & (batchAttribute.compressionMask | batchAttribute.control)) return
     const first = decodeRecordBatch(batch, 1)[0]
-    if (first === undefined || !cameByAddress(first)) return
+    if (first === undefined || !(cameByAddress(first) || mayHaveMoves(first, batch))) return
     for (const record of decodeRecordBatch(batch)) {
-      const { token } = fromRecord(record).message
+      const token = textHeader(record, MOVED_FROM) ?? fromRecord(record).message.token
       if (token !== '') this.note(token)
     }
   }
@@ -60,4 +66,10 @@ export class MessageTokens {
   restore(tokens: readonly string[]): void {
     for (const token of tokens) this.note(token)
   }
+}
+
+/** Dead letters come to a stream without an address. A search of the bytes spares opening all its other batches. */
+function mayHaveMoves(first: NewRecord, batch: Uint8Array): boolean {
+  if (first.headers[0]?.[0] !== 'address') return false
+  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MOVED_FROM)
 }
