@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { DEFAULT_LOG_POLICY } from './core/logs/log-policy.ts'
 import { MessageMappings } from './core/message-mappings.ts'
 import { partitionOf, type Topic } from './core/topics/topic.ts'
-import { messageWith, recordInTopic, timesOf } from './fan-out.ts'
+import { messageWith, recordInTopic, requestOf, timesOf } from './fan-out.ts'
 import { CoreCluster, TestClient, wanting } from './testing/core-cluster.ts'
 
 const SHARDS = 4
@@ -76,4 +76,18 @@ test.each([
 test('timesOf a record without a timestamp begins now', () => {
   const record = { timestamp: -1, key: null, value: null, headers: [] }
   expect(timesOf(record, { wallMs: () => 9 }).timestampMs).toBe(9)
+})
+
+test('requestOf trusts only properties that can be read, and that name the same reply-to', () => {
+  const mappings = new MessageMappings()
+  mappings.add('p', {
+    headersOf: (properties) => [['reply-to', Buffer.from(JSON.parse(String(properties)))]],
+  })
+  const protocolOf = (properties: string) => {
+    const texts = { address: '', 'p-properties': properties, 'reply-to': 'q' }
+    const headers = Object.entries(texts).map(([name, text]) => [name, Buffer.from(text)] as const)
+    return requestOf({ offset: 0, timestamp: 5, key: null, value: null, headers }, mappings)
+      ?.protocol
+  }
+  expect(['"q"', '"other"', '{'].map(protocolOf)).toEqual(['p', undefined, undefined])
 })

@@ -2,7 +2,7 @@
  * Cross-protocol fan-out, composed: what records that producers wrote in whole batches are as messages, and what messages are
  * in the logs of topics.
  */
-import type { NewRecord } from '@robust/storage-adapters'
+import type { NewRecord, StoredRecord } from '@robust/storage-adapters'
 import type { FunctionParts } from './cluster/shard-host.ts'
 import type { LogShard } from './core/logs/log-shard.ts'
 import type { Message } from './core/message.ts'
@@ -16,14 +16,15 @@ import {
 } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
 import type { Clock } from './core/ports/clock.ts'
-import { HEADER, textHeader } from './core/queues/headers.ts'
-import { isForeign, toKeyedRecord } from './core/record.ts'
+import { HEADER, readUntrusted, textHeader } from './core/queues/headers.ts'
+import { fromRecord, isForeign, toKeyedRecord } from './core/record.ts'
 import type { FanOutBudget } from './core/topics/fan-out-budget.ts'
 import { LogFanOut, type RelayTargets } from './core/topics/log-fan-out.ts'
 import type { Topic } from './core/topics/topic.ts'
 import type { Topics } from './core/topics/topics.ts'
 
 const NO_BYTES = Buffer.alloc(0)
+const REPLY_TO = 'reply-to'
 
 /** A record that a broker itself writes to a partition, on its way there. */
 export function messageWith(topic: Topic, record: NewRecord): Message {
@@ -53,11 +54,31 @@ export function composeRelays(
     messageOf: (topic, record) => {
       const headers = headersOfRecord(record).filter(([name]) => isForeign(name))
       const isKnown = everyoneSpeaks(NEUTRAL_SINCE)
-      const content = isKnown ? neutral(headers) : mappings.inFormBefore(headers)
+      const content =
+        requestOf(record, mappings) ?? (isKnown ? neutral(headers) : mappings.inFormBefore(headers))
       return { ...messageOf(topic, record, content), ...timesOf(record, parts.clock) }
     },
   }
   return new LogFanOut({ ...parts, targets, room, topicById: (id) => topics.byId(id) })
+}
+
+/**
+ * A `reply-to` names a queue or an address by the protocol of its sender, so a request that was sent straight to a stream goes
+ * on in that protocol's own properties. Undefined: it is no request, or a producer has made those properties up.
+ */
+export function requestOf(
+  record: StoredRecord,
+  mappings: MessageMappings,
+): Pick<Message, 'protocol' | 'properties'> | undefined {
+  const replyTo = textHeader(record, REPLY_TO)
+  if (replyTo === undefined || textHeader(record, HEADER.address) !== '') return undefined
+  return readUntrusted(record, (trusted) => {
+    const { protocol, properties } = fromRecord({ ...trusted, value: null }).message
+    const headers = mappings.headersOf({ protocol, properties })
+    return textHeader({ ...record, headers }, REPLY_TO) === replyTo
+      ? { protocol, properties }
+      : undefined
+  })
 }
 
 /**

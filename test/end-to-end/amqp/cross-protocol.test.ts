@@ -262,3 +262,20 @@ test('a will reaches the queue that `$reply/` names', async () => {
   client.stream.destroy()
   await expect.poll(() => got).toEqual(['gone'])
 })
+
+test('a request that is sent straight to a stream tells MQTT where to answer', async () => {
+  const channel = await channelAt(1)
+  await channel.assertQueue('requests', { arguments: { 'x-queue-type': 'stream' } })
+  const url = `mqtt://127.0.0.1:${cluster.mqttPort(2)}`
+  const subscriber = await connectAsync(url, { protocolVersion: 5 })
+  const told: unknown[] = []
+  subscriber.on('message', (_topic, _payload, { properties }) => {
+    told.push(properties?.responseTopic)
+  })
+  await subscriber.subscribeAsync('requests', { qos: 1 })
+  for (const replyTo of ['answers', 'amq.topic/a.b']) {
+    channel.sendToQueue('requests', Buffer.from('?'), { replyTo })
+  }
+  await expect.poll(() => told).toEqual(['$reply/answers', 'a/b'])
+  await subscriber.endAsync()
+})
