@@ -20,7 +20,7 @@ export class Consumers {
   readonly #peers: Peers[] = []
   readonly #peersOf = new Map<Consumer, Peers>()
   readonly #random: () => number
-  /** The consumer gets nothing more. */
+  /** The consumer gets nothing more, and has no message that could come back. */
   onGone: (consumer: Consumer) => void = () => undefined
 
   /** `random`: from 0 to 1. */
@@ -85,7 +85,7 @@ export class Consumers {
     this.#all.splice(this.#all.indexOf(consumer), 1)
     peers.remove(consumer)
     if (peers.size === 0) this.#peers.splice(this.#peers.indexOf(peers), 1)
-    this.onGone(consumer)
+    if (consumer.inFlight.size === 0) this.onGone(consumer)
   }
 
   /** More messages may be pushed to it. */
@@ -101,7 +101,9 @@ export class Consumers {
 
   /** It has the message no more. */
   take(consumer: Consumer, entry: Entry): void {
-    if (consumer.inFlight.delete(entry)) this.#change(consumer, { credit: 0, inFlight: -1 })
+    if (!consumer.inFlight.delete(entry)) return
+    this.#change(consumer, { credit: 0, inFlight: -1 })
+    if (consumer.inFlight.size === 0 && !this.isHere(consumer)) this.onGone(consumer)
   }
 
   /** The groups of consumers that take the same messages, those that are served first at the head. */

@@ -77,7 +77,9 @@ export class PushConsumers {
       for (const entry of entries.values()) {
         if (entry.state !== 'leased' || entry.consumer === undefined) continue
         const known = this.#known.get(entry.consumer) ?? this.#awaited(entry.consumer)
-        if (known.consumer !== undefined) receivers.consumers.adopt(known.consumer, entry)
+        if (known.consumer === undefined) continue
+        receivers.consumers.adopt(known.consumer, entry)
+        receivers.pushes.adopted(known.consumer, entry)
       }
     }
     const { sole } = store

@@ -24,6 +24,8 @@ export interface PushesOptions {
   readonly isStopped: () => boolean
   /** While it runs nobody else looks for messages. */
   readonly exclusively: <T>(work: () => Promise<T>) => Promise<T>
+  /** Messages that waited for one consumer are for anybody now. */
+  readonly onFreed: () => void
   readonly newLease: () => Lease
   /** Makes the form in which a message is given out. */
   readonly received: (picked: Picked) => Received
@@ -40,15 +42,22 @@ export class Pushes {
     const { store, consumers } = options
     this.#options = options
     consumers.onGone = (consumer) => {
-      for (const entry of this.#groups.leave(consumer)) {
-        if (isParked(store, entry)) store.makeReady(entry)
-      }
+      const waiting = this.#groups.leave(consumer).filter((entry) => isParked(store, entry))
+      for (const entry of waiting) store.makeReady(entry)
+      if (waiting.length > 0) options.onFreed()
     }
   }
 
   /** The consumer has the message since an owner before, and so the messages of its group that follow. */
   adopted(consumer: Consumer, { group }: Entry): void {
     if (this.#options.store.policy.stickyGroups) this.#groups.take(group, consumer)
+  }
+
+  /** The consumer has the message no more. If it comes back, those of its group that wait must not pass it. */
+  released(consumer: Consumer, entry: Entry): void {
+    const groups = this.#groups
+    const isAhead = groups.isWaitedFor(consumer) && groups.ownerOf(entry.group) === consumer
+    if (isAhead) groups.wait(consumer, entry)
   }
 
   /** Until nobody gets any more. False: others are to have their turn first. */
@@ -127,7 +136,7 @@ export class Pushes {
     const owner = stickyGroups ? this.#groups.ownerOf(entry.group) : undefined
     // Others get what it does not want.
     const isIts = owner !== undefined && owner.matches?.(record) !== false
-    if (isIts && (owner.credit <= 0 || this.#groups.isWaitedFor(owner))) {
+    if (isIts && (this.#ifWilling(owner) === undefined || this.#groups.isWaitedFor(owner))) {
       store.park(entry)
       this.#groups.wait(owner, entry)
       return
@@ -150,16 +159,17 @@ export class Pushes {
 
   /** Messages of its groups that have come while it had no credit. */
   async #pushWaiting(consumer: Consumer): Promise<void> {
-    const { store, isStopped } = this.#options
-    while (consumer.credit > 0 && !isStopped() && store.leased < store.policy.inFlightMax) {
+    const { store, picker, isStopped } = this.#options
+    while (this.#ifWilling(consumer) && !isStopped() && store.leased < store.policy.inFlightMax) {
       const entry = this.#groups.next(consumer)
       if (entry === undefined) return
-      const record = isParked(store, entry)
-        ? await store.lane(entry.level).record(entry.offset)
-        : undefined
-      if (!isParked(store, entry)) continue
-      if (record === undefined || this.#ifWilling(consumer) === undefined) store.makeReady(entry)
-      else this.#pushTo(consumer, { entry, record })
+      if (!isFree(store, { entry }) || picker.dismissed(entry)) continue
+      const record = await store.lane(entry.level).record(entry.offset)
+      if (!isFree(store, { entry })) continue
+      if (record === undefined) store.makeReady(entry)
+      else if (this.#ifWilling(consumer)) this.#pushTo(consumer, { entry, record })
+      else if (this.#groups.ownerOf(entry.group) === consumer) this.#groups.wait(consumer, entry)
+      else store.makeReady(entry)
     }
   }
 

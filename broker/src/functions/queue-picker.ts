@@ -119,7 +119,7 @@ export class QueuePicker {
         if (turn === undefined) break
         const picked = await this.#take(lane, turn.offset)
         if (picked === undefined) searches.remove(lane, matches, turn)
-        else if (!this.#dismissed(picked.entry)) return picked
+        else if (!this.dismissed(picked.entry)) return picked
       }
     }
     searches.goOn(matches)
@@ -145,7 +145,7 @@ export class QueuePicker {
     }
     while (lane.next <= offset) {
       const picked = await this.#look(lane)
-      if (picked === undefined || this.#dismissed(picked.entry)) continue
+      if (picked === undefined || this.dismissed(picked.entry)) continue
       if (picked.entry.offset === offset) return picked
       store.makeReady(picked.entry)
     }
@@ -168,14 +168,14 @@ export class QueuePicker {
       const record = lane.unseenNow()
       if (record === undefined) return undefined
       const entry = store.enter(lane, record)
-      return this.#dismissed(entry) ? undefined : { entry, record }
+      return this.dismissed(entry) ? undefined : { entry, record }
     }
     return undefined
   }
 
   #heldNow(entry: Entry): Picked | undefined {
     const { record } = entry
-    return record === undefined || this.#dismissed(entry) ? undefined : { entry, record }
+    return record === undefined || this.dismissed(entry) ? undefined : { entry, record }
   }
 
   /**
@@ -191,7 +191,7 @@ export class QueuePicker {
     for (const lane of store.lanes) {
       for (const entry of [...lane.entries.values()]) {
         const isIdle = entry.state === 'ready' || entry.state === 'parked'
-        if (isIdle && !this.#dismissed(entry)) note(endOf(entry, store.policy))
+        if (isIdle && !this.dismissed(entry)) note(endOf(entry, store.policy))
       }
       while (lane.next < lane.end) {
         const offset = lane.next
@@ -202,7 +202,7 @@ export class QueuePicker {
           break
         }
         const picked = await this.#look(lane)
-        if (picked !== undefined) this.#dismissed(picked.entry)
+        if (picked !== undefined) this.dismissed(picked.entry)
       }
     }
     return nextMs
@@ -215,7 +215,7 @@ export class QueuePicker {
     const max = Math.min(AHEAD_MAX, AHEAD_BYTES / Math.max(1, bytes))
     while (lane.next < lane.end && lane.ready.size + store.parked < max) {
       const picked = await this.#look(lane)
-      if (picked === undefined || this.#dismissed(picked.entry)) continue
+      if (picked === undefined || this.dismissed(picked.entry)) continue
       if (store.ordering.mayGo(picked.entry)) store.makeReady(picked.entry)
       else store.park(picked.entry)
     }
@@ -225,7 +225,7 @@ export class QueuePicker {
   async #following(demand: Demand, group: string): Promise<Picked | undefined> {
     const { store } = this.#options
     const entry = store.ordering.following(group, demand.receiver)
-    if (entry === undefined || this.#dismissed(entry)) return undefined
+    if (entry === undefined || this.dismissed(entry)) return undefined
     const record = await store.lane(entry.level).record(entry.offset)
     if (record === undefined || entry.state !== 'parked' || !store.isHere(entry)) return undefined
     return demand.matches?.(record) === false ? undefined : { entry, record }
@@ -237,7 +237,7 @@ export class QueuePicker {
     for (let at = 0; ; ) {
       const entry = lane.ready.at(at)
       if (entry === undefined) return undefined
-      if (this.#dismissed(entry)) continue
+      if (this.dismissed(entry)) continue
       if (entry.turn > lane.next && (entry.offset >= BESIDE_LOG || this.#isSearched)) {
         // Messages that are before it in the log come first, and may still be on their way there.
         const earlier = await this.#unseen(lane, demand, entry.turn)
@@ -269,7 +269,7 @@ export class QueuePicker {
       const picked = await this.#look(lane)
       if (picked === undefined) continue
       const { entry, record } = picked
-      if (this.#dismissed(entry)) continue
+      if (this.dismissed(entry)) continue
       if (!store.ordering.mayGo(entry, demand.receiver)) {
         store.park(entry)
         continue
@@ -297,7 +297,8 @@ export class QueuePicker {
     return { entry: this.#options.store.enter(lane, record), record }
   }
 
-  #dismissed(entry: Entry): boolean {
+  /** True: the message has expired or was tried too often, and is let go. */
+  dismissed(entry: Entry): boolean {
     const { store, dismiss } = this.#options
     const { deliveriesMax } = store.policy
     const expired = isExpired(endOf(entry, store.policy), store.nowMs)

@@ -73,6 +73,7 @@ export class Receivers {
       consumers: this.consumers,
       isStopped: () => this.#stopped,
       exclusively: (work) => this.exclusively(work),
+      onFreed: () => this.run(),
       newLease: () => this.#newLease(),
       received: (picked) => this.#received(picked),
     })
@@ -197,7 +198,9 @@ export class Receivers {
   /** The consumer that has the message has it no more. */
   release(entry: Entry): void {
     const consumer = entry.consumer === undefined ? undefined : this.consumers.get(entry.consumer)
-    if (consumer !== undefined) this.consumers.take(consumer, entry)
+    if (consumer === undefined) return
+    this.pushes.released(consumer, entry)
+    this.consumers.take(consumer, entry)
   }
 
   /** Looks for messages for everybody who wants some, until nobody gets any more. */

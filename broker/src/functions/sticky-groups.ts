@@ -31,7 +31,7 @@ export class StickyGroups {
     this.#owners.delete(group)
   }
 
-  /** The message, which is parked, is for this consumer only. */
+  /** The message, which is parked or may come back, is the consumer's in its turn. */
   wait(consumer: Consumer, entry: Entry): void {
     const waiting = this.#waiting.get(consumer) ?? new SortedList(compareEntries)
     this.#waiting.set(consumer, waiting)
