@@ -2,7 +2,7 @@
 import type { NewRecord } from '@robust/storage-adapters'
 import type { Routing } from '../exchanges/exchanges.ts'
 import { type Message, withAddress } from '../message.ts'
-import { toRecord } from '../record.ts'
+import { MOVE_TOKEN, toRecord } from '../record.ts'
 import type { Router } from '../router.ts'
 import { type CommitPlan, encodePlan, fits } from './commit-plan.ts'
 import type { CommitRequest, CommitResult, Committing } from './committing.ts'
@@ -77,7 +77,10 @@ export class CommittingClient implements Committing {
         const rest = { queues: streams, addresses, delayedAddresses }
         // In a queue's record the id that the sender gave would be read as a token, and others with that id dropped.
         const plain = toRecord(withAddress(message, address))
-        published.push({ record: plain, routing: { ...rest, stamps: this.#stampsFor(rest) } })
+        // Topics and sessions have no stamps, and know by this token a message of a plan that is carried out again.
+        const token = [HEADER.messageId, Buffer.from(`${MOVE_TOKEN}${id}/${at}`)] as const
+        const named = address === '' ? plain : withHeader(plain, token)
+        published.push({ record: named, routing: { ...rest, stamps: this.#stampsFor(rest) } })
       }
     }
     for (const { message, action } of settled) {

@@ -3,7 +3,13 @@
 import { createMemoryStorage } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { ConsumerProbe } from '../../testing/consumer-probe.ts'
-import { CoreCluster, type CoreNode, messageTo } from '../../testing/core-cluster.ts'
+import {
+  CoreCluster,
+  type CoreNode,
+  messageTo,
+  TestClient,
+  wanting,
+} from '../../testing/core-cluster.ts'
 import { settle } from '../../testing/virtual-clock.ts'
 import type { Routing } from '../exchanges/exchanges.ts'
 import { neutral } from '../message-mappings.ts'
@@ -362,6 +368,22 @@ describe('a transaction that sends to streams', () => {
     for (const shard of [0, 2, 3]) await cluster.own(shard, 'c')
     await cluster.clock.advance(2_000)
     for (const name of [early, late]) expect(await read(name)).toEqual(['1', '2'])
+  })
+
+  test('and to an address is once in a session that wants it, though the plan is carried out again', async () => {
+    const client = new TestClient()
+    const options = { session: 's', cleanStart: true, expirySeconds: 60, window: 9 }
+    const attached = await b.messaging.attach({ ...options, will: undefined }, client)
+    attached.start()
+    await attached.subscribe([wanting('news')])
+    const asked = vi.spyOn(a.queues.client, 'askKey')
+    const routing = { queues: [], addresses: ['news'] }
+    const messages = ['1', '2'].map((text) => ({ message: messageTo('news', text), routing }))
+    await a.queues.committing.commit({ messages, settled: [] })
+    const [queue = '', request = { kind: 'figures' } as const] = asked.mock.calls[0] ?? []
+    await a.queues.client.askKey(queue, request)
+    await cluster.clock.advance(100)
+    expect(client.inbox).toEqual(['1', '2'])
   })
 
   test('stores each message once when it is repeated behind many that have passed each other', async () => {
