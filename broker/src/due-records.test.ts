@@ -1,11 +1,15 @@
+import { createMemoryStorage, openRecordBatch } from '@robust/storage-adapters'
 import { expect, test } from 'vitest'
+import { DEFAULT_LOG_POLICY } from './core/logs/log-policy.ts'
 import type { Message } from './core/message.ts'
 import { MessageMappings } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
-import type { Topic } from './core/topics/topic.ts'
+import { fromRecord, toRecord } from './core/record.ts'
+import { partitionOf, type Topic } from './core/topics/topic.ts'
 import type { Topics } from './core/topics/topics.ts'
 import { dueRecord, publishDue } from './due-records.ts'
 import { recordInTopic } from './fan-out.ts'
+import { CoreCluster } from './testing/core-cluster.ts'
 
 test('a record that falls due is kept as it was, with the time of then, however often that is tried', async () => {
   const topic = { id: 'id-1', address: 'orders' } as Topic
@@ -26,4 +30,22 @@ test('a record that falls due is kept as it was, with the time of then, however 
     [3, { ...record, offset: 0, timestamp: 5_000 }],
     [3, { ...record, offset: 0, timestamp: 6_000 }],
   ])
+})
+
+test('a record that the next owner of the schedule sends again is in its partition once, and its twin is too', async () => {
+  const cluster = new CoreCluster(createMemoryStorage(), 1)
+  const { messaging } = cluster.join('a')
+  const names = { tenant: 'default', name: 'orders', id: '7', address: 'orders' }
+  const topic: Topic = { ...names, partitions: 1, capture: [], policy: DEFAULT_LOG_POLICY }
+  cluster.topics.set(topic)
+  await cluster.ownAll(() => 'a')
+  const record = { timestamp: 1_000, key: null, value: Buffer.from('v'), headers: [] }
+  const stored = () => ({ ...toRecord(dueRecord({ topic, partition: 0 }, record)), offset: 0 })
+  const [one, twin] = [stored(), stored()]
+  for (const waiting of [one, twin, one]) {
+    await publishDue({ messaging, topics: cluster.topics }, fromRecord(waiting).message)
+  }
+  const read = { ...partitionOf(topic, 0, 1), fromOffset: 0, bytesMax: 10_000 }
+  const { batches } = await cluster.storage.read(read)
+  expect(batches.flatMap(openRecordBatch)).toHaveLength(2)
 })

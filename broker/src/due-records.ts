@@ -2,10 +2,12 @@
  * Records that are written to a partition at a time. Until then they wait as messages of an address that no client can
  * publish to, which names the partition.
  */
+import { randomUUID } from 'node:crypto'
 import type { NewRecord } from '@robust/storage-adapters'
 import type { Message } from './core/message.ts'
 import { verbatimAt } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
+import { MOVE_TOKEN } from './core/record.ts'
 import type { Topic } from './core/topics/topic.ts'
 import type { Topics } from './core/topics/topics.ts'
 import { messageWith } from './fan-out.ts'
@@ -25,7 +27,9 @@ export function dueAddress({ topic, partition }: Place): string {
 /** The record has its value already. */
 export function dueRecord(place: Place, record: NewRecord): Message {
   const { topic } = place
-  return { ...messageWith(topic, record), address: dueAddress(place), payload: NO_BYTES }
+  // The next owner of the schedule may send it again, which the partition tells by the token.
+  const token = `${MOVE_TOKEN}${randomUUID()}`
+  return { ...messageWith(topic, record), address: dueAddress(place), payload: NO_BYTES, token }
 }
 
 /** Resolves when a message whose time has come is with everyone who may have it. */
