@@ -4,10 +4,9 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { NewRecord } from '@robust/storage-adapters'
-import type { Message } from './core/message.ts'
+import { type Message, MOVE_TOKEN } from './core/message.ts'
 import { verbatimAt } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
-import { MOVE_TOKEN } from './core/record.ts'
 import type { Topic } from './core/topics/topic.ts'
 import type { Topics } from './core/topics/topics.ts'
 import { messageWith } from './fan-out.ts'

@@ -39,7 +39,8 @@ export function publishWill(
   will: Message,
   givesUp: () => boolean,
 ): Promise<void> {
-  const queue = replyQueueOf(unqualified(will.address))
+  // An older broker gave no token: it took `$reply/` for a topic like any other, and asked for no right to the queue.
+  const queue = will.token === '' ? undefined : replyQueueOf(unqualified(will.address))
   if (queue === undefined) return parts.messaging.publishAndWait(will, { givesUp })
   const to = { queue, tenant: tenantOfName(will.address) }
   return new Promise((resolve) => {

@@ -248,6 +248,9 @@ export function withAddress(message: Message, address: string): Message {
   }
 }
 
+/** A token that begins so is a broker's own name for a message that it may send again. Clients do not get it as an id. */
+export const MOVE_TOKEN = 'moved:'
+
 /** The message that clears the retained message of its address. */
 export const EMPTY_MESSAGE: Omit<Message, 'address' | 'timestampMs'> = {
   qos: 1,

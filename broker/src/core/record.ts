@@ -3,7 +3,7 @@
  * holds the protocol's own bytes, verbatim.
  */
 import type { NewRecord, RecordHeader, StoredRecord } from '@robust/storage-adapters'
-import type { Message, QoS } from './message.ts'
+import { type Message, MOVE_TOKEN, type QoS } from './message.ts'
 import { unqualified } from './tenants.ts'
 
 const NO_BYTES = new Uint8Array(0)
@@ -14,9 +14,6 @@ const PROPERTIES = '-properties'
 
 const MESSAGE_ID = 'message-id'
 export const MOVED_FROM = 'moved-from'
-
-/** A token that begins so is a broker's own name for a message that it may send again. Clients do not get it as an id. */
-export const MOVE_TOKEN = 'moved:'
 
 /** The header that becomes the record's key. */
 const KEY = 'key'

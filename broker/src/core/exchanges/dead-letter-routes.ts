@@ -3,12 +3,12 @@
  * its addresses.
  */
 import type { NewRecord } from '@robust/storage-adapters'
-import { type Message, withAddress } from '../message.ts'
+import { type Message, MOVE_TOKEN, withAddress } from '../message.ts'
 import { type MessageMappings, neutral } from '../message-mappings.ts'
 import { HEADER, textHeader } from '../queues/headers.ts'
 import { queueNameOf, tenantOf } from '../queues/queue-key.ts'
 import type { BoundQueue } from '../queues/queue-table.ts'
-import { fromRecord, isForeign, MOVE_TOKEN } from '../record.ts'
+import { fromRecord, isForeign } from '../record.ts'
 import type { Router } from '../router.ts'
 import { swapped } from './address-key.ts'
 import type { Arguments, Routing, RoutingRequest } from './exchanges.ts'

@@ -1,8 +1,8 @@
 /** Transactions over queues: one plan of all that they do, for a shard that sees to it. */
 import type { NewRecord } from '@robust/storage-adapters'
 import type { Routing } from '../exchanges/exchanges.ts'
-import { type Message, withAddress } from '../message.ts'
-import { MOVE_TOKEN, toRecord } from '../record.ts'
+import { type Message, MOVE_TOKEN, withAddress } from '../message.ts'
+import { toRecord } from '../record.ts'
 import type { Router } from '../router.ts'
 import { type CommitPlan, encodePlan, fits } from './commit-plan.ts'
 import type { CommitRequest, CommitResult, Committing } from './committing.ts'

@@ -1,7 +1,13 @@
 /** MQTT's names and fields as the core's, and back: topics are addresses, QoS is the qos. */
 
 import { plainFilter } from '../../core/groups/shared-filter.ts'
-import type { Message, Packet, QoS, Subscription } from '../../core/message.ts'
+import {
+  type Message,
+  MOVE_TOKEN,
+  type Packet,
+  type QoS,
+  type Subscription,
+} from '../../core/message.ts'
 import type { Headers } from '../../core/message-mappings.ts'
 import type { Will as CoreWill } from '../../core/sessions/session.ts'
 import { unqualified } from '../../core/tenants.ts'
@@ -109,8 +115,15 @@ export function ruledFilter(filter: string): string {
   return unqualified(plainFilter(filter))
 }
 
+interface WillContext {
+  readonly publisher: string
+  readonly nowMs: number
+  readonly nextToken: () => string
+}
+
 /** The will as it will be published; the delay is the session's business. */
-export function toWill(will: Will, publisher: string, nowMs: number): CoreWill {
+export function toWill(will: Will, { publisher, nowMs, nextToken }: WillContext): CoreWill {
+  const isForQueue = replyQueueOf(unqualified(will.topic)) !== undefined
   const { willDelayInterval = 0, ...properties } = will.properties
   const expiry = properties.messageExpiryInterval
   return {
@@ -126,7 +139,8 @@ export function toWill(will: Will, publisher: string, nowMs: number): CoreWill {
       // The session's owner moves both to the time of the publication.
       expiresAtMs: expiry === undefined ? 0 : nowMs + expiry * 1000,
       publisher,
-      token: '',
+      // The token says that the right to the queue was checked, and the queue takes the will once by it.
+      token: isForQueue ? `${MOVE_TOKEN}${nextToken()}` : '',
     },
   }
 }

@@ -243,7 +243,7 @@ function attachOptionsOf(
   packet: ConnectPacket,
   { user, owner, access }: Identity,
 ): AttachOptions {
-  const { clock, policy } = session.services
+  const { clock, policy, nextToken } = session.services
   const { cleanStart, will } = packet
   const tenant = homeOf(access)
   const name = qualified(tenant, session.clientId)
@@ -258,8 +258,7 @@ function attachOptionsOf(
       will &&
       toWill(
         { ...will, topic: qualified(tenant, willAddress(session, user, will)) },
-        name,
-        clock.wallMs(),
+        { publisher: name, nowMs: clock.wallMs(), nextToken },
       ),
   }
 }
