@@ -3,12 +3,13 @@
 // out, set ROBUST_SKIP_NODE24=1: its tests count as skipped.
 
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, rmSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bringNode24 } from './node24.mjs'
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url))
+const LEVELDB = 'storage-adapters/src/leveldb/'
 const NOTHING = { passed: 0, failed: 0, skipped: 0, failures: [] }
 
 /** Runs one vitest project, or all of a pattern, and counts what happened. A run that says nothing has failed. */
@@ -72,7 +73,13 @@ const ON_NODE_24 = [
   ...['connection', 'data-path', 'frames', 'packets', 'sasl'].map(
     (name) => `broker/src/protocols/kafka/${name}`,
   ),
-  ...['raft/src/driver/', 'raft/src/files/', 'raft/src/record', 'storage-adapters/src/leveldb/'],
+  ...['raft/src/driver/', 'raft/src/files/', 'raft/src/record'],
+  // The conformance suite is the longest of all, and the other files reach the same native code.
+  ...readdirSync(join(ROOT, LEVELDB))
+    .filter(
+      (name) => name !== 'leveldb-adapter.test.ts' || process.env.ROBUST_EVERY_STORAGE === '1',
+    )
+    .map((name) => LEVELDB + name),
 ]
 
 function runOnNode24(unit) {
