@@ -19,6 +19,7 @@ import {
   redriven,
 } from './dead-letter.ts'
 import { type Entry, identified } from './entry.ts'
+import { temporaryPrefixOf } from './queue-keys.ts'
 import type { QueueStore } from './queue-store.ts'
 
 /** Resolves with one outcome a record. Rejects with BrokerError: NOT_FOUND when there is no such queue. */
@@ -36,6 +37,7 @@ export type Departed = 'moved' | 'dropped' | 'stayed' | 'recalled'
 export interface DeparturesOptions {
   readonly queue: string
   readonly id: number
+  readonly writer: { readonly shard: number }
   readonly store: QueueStore
   readonly clock: Clock
   readonly forward: Forward
@@ -222,9 +224,12 @@ export class Departures {
   }
 
   #named({ level, offset, bornIn }: Entry, record: NewRecord): NewRecord {
+    const { id, store, writer } = this.#options
+    // Each shard numbers its own queues with a lifetime, so another shard may have one of the same id.
+    const queue = temporaryPrefixOf(store.keys.prefix) === undefined ? id : `${writer.shard}-${id}`
     // Another owner may have had another message there.
     const owner = bornIn > 0 ? `/${bornIn}` : ''
-    const movedFrom = `${this.#options.id}/${level}/${offset}${owner}`
+    const movedFrom = `${queue}/${level}/${offset}${owner}`
     return withHeaders(record, { [HEADER.movedFrom]: movedFrom })
   }
 

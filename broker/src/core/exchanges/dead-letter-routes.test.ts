@@ -215,4 +215,35 @@ describe('dead letters for streams', () => {
     await cluster.clock.advance(2_000)
     for (const name of [early, late]) expect(await read(name)).toEqual(['1', '2'])
   })
+
+  test('all come from two queues with a lifetime that two shards made in one millisecond', async () => {
+    await exchange('dlx', 'fanout')
+    await create('keeper')
+    await bind('dlx', 'keeper', '')
+    const stream = await streamAt(1)
+    const lifetime = { exclusiveTo: undefined, untilUnused: true, idleMs: undefined }
+    const change = { lifetime, policy: { deadLetterExchange: 'dlx' } }
+    const names = namesApart(2)
+    await done(Promise.all(names.map((name) => a.queues.client.create(name, change))))
+    await Promise.all(names.map((name) => send(name, name)))
+    for (const name of names) await reject(name)
+    await cluster.clock.advance(100)
+    expect([await read(stream), valuesOf(await receive('keeper'))]).toEqual([names, names])
+  })
+
+  test('all come from a queue that has lost its data, and counts from the beginning', async () => {
+    const source = namesApart(4).find((name) => shardOf('queue', name, 4) === 0) ?? ''
+    await exchange('dlx', 'fanout')
+    await create(source, { deadLetterExchange: 'dlx' })
+    const stream = await streamAt(1)
+    await send(source, 'before')
+    await reject(source)
+    await cluster.clock.advance(100)
+    await cluster.storage.drop(0, cluster.ownerOf(0)?.epoch ?? 0)
+    await cluster.own(0, 'a')
+    await send(source, 'after')
+    await reject(source)
+    await cluster.clock.advance(100)
+    expect(await read(stream)).toEqual(['before', 'after'])
+  })
 })

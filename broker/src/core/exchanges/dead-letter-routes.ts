@@ -113,7 +113,9 @@ function published(record: NewRecord, message: Message): Message {
   const { protocol, properties } = isNative ? message : own
   // The next owner of its queue gives it the same token, by which logs and sessions take it once.
   const move = textHeader(record, HEADER.movedFrom)
-  const token = move === undefined ? '' : `${MOVE_TOKEN}${move}`
+  // A queue that has lost its data gives the same places again, and tokens never expire, so the time is part of it.
+  const sentAt = textHeader(record, HEADER.sentAt) ?? ''
+  const token = move === undefined ? '' : `${MOVE_TOKEN}${move}@${sentAt}`
   const plain = { qos: 1, retain: false, token, expiresAtMs: 0 } as const
   return { ...withAddress(message, ''), ...plain, protocol, properties }
 }
