@@ -2,7 +2,7 @@
 import { createMemoryStorage, openRecordBatch } from '@robust/storage-adapters'
 import { expect, test } from 'vitest'
 import { DEFAULT_LOG_POLICY } from './core/logs/log-policy.ts'
-import { MessageMappings } from './core/message-mappings.ts'
+import { MessageMappings, verbatim } from './core/message-mappings.ts'
 import { partitionOf, type Topic } from './core/topics/topic.ts'
 import { messageWith, recordInTopic, requestOf, timesOf } from './fan-out.ts'
 import { CoreCluster, TestClient, wanting } from './testing/core-cluster.ts'
@@ -82,6 +82,7 @@ test('requestOf trusts only properties that can be read, and that name the same 
   const mappings = new MessageMappings()
   mappings.add('p', {
     headersOf: (properties) => [['reply-to', Buffer.from(JSON.parse(String(properties)))]],
+    routingOf: () => ({ routingKeys: [], headers: () => ({}) }),
   })
   const protocolOf = (properties: string) => {
     const texts = { address: '', 'p-properties': properties, 'reply-to': 'q' }
@@ -90,4 +91,12 @@ test('requestOf trusts only properties that can be read, and that name the same 
       ?.protocol
   }
   expect(['"q"', '"other"', '{'].map(protocolOf)).toEqual(['p', undefined, undefined])
+})
+
+test('requestOf takes no record out of a header, which other topics would keep and pass on as their own', () => {
+  const replyTo = ['reply-to', Buffer.from('q')] as const
+  const record = { offset: 0, timestamp: 5, key: null, value: null, headers: [replyTo] }
+  const inner = ['kafka-properties', verbatim(record).properties] as const
+  const headers = [['address', Buffer.alloc(0)] as const, inner, replyTo]
+  expect(requestOf({ ...record, headers }, new MessageMappings())?.protocol).toBeUndefined()
 })

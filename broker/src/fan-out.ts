@@ -74,6 +74,8 @@ export function requestOf(
   if (replyTo === undefined || textHeader(record, HEADER.address) !== '') return undefined
   return readUntrusted(record, (trusted) => {
     const { protocol, properties } = fromRecord({ ...trusted, value: null }).message
+    // Only protocols with exchanges name queues. Bytes in the name of another one would reach topics and clients unchecked.
+    if (mappings.routingOf({ protocol, properties }) === undefined) return undefined
     const headers = mappings.headersOf({ protocol, properties })
     return textHeader({ ...record, headers }, REPLY_TO) === replyTo
       ? { protocol, properties }
