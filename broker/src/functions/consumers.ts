@@ -20,7 +20,7 @@ export class Consumers {
   readonly #peers: Peers[] = []
   readonly #peersOf = new Map<Consumer, Peers>()
   readonly #random: () => number
-  /** The consumer gets nothing more, and has no message that could come back. */
+  /** The consumer gets nothing more. If it has messages then, this runs again when the last one is taken from it. */
   onGone: (consumer: Consumer) => void = () => undefined
 
   /** `random`: from 0 to 1. */
@@ -85,7 +85,7 @@ export class Consumers {
     this.#all.splice(this.#all.indexOf(consumer), 1)
     peers.remove(consumer)
     if (peers.size === 0) this.#peers.splice(this.#peers.indexOf(peers), 1)
-    if (consumer.inFlight.size === 0) this.onGone(consumer)
+    this.onGone(consumer)
   }
 
   /** More messages may be pushed to it. */

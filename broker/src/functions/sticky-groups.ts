@@ -56,11 +56,15 @@ export class StickyGroups {
     return first
   }
 
-  /** The consumer is gone. Answers the messages that have waited for it. */
+  /** The consumer gets nothing more, and keeps the groups whose messages may come back from it. Answers what waits no longer. */
   leave(consumer: Consumer): readonly Entry[] {
-    for (const [group, owner] of this.#owners) if (owner === consumer) this.#owners.delete(group)
+    const kept = new Set(Array.from(consumer.inFlight, ({ group }) => group))
+    for (const [group, owner] of this.#owners) {
+      if (owner === consumer && !kept.has(group)) this.#owners.delete(group)
+    }
     const waiting = [...(this.#waiting.get(consumer) ?? [])]
     this.#waiting.delete(consumer)
-    return waiting
+    for (const entry of waiting) if (kept.has(entry.group)) this.wait(consumer, entry)
+    return waiting.filter(({ group }) => !kept.has(group))
   }
 }

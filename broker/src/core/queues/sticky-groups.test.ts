@@ -58,6 +58,19 @@ test('a group waits for the messages that a cancelled consumer still has', async
   expect(other.values).toEqual(['of no group', '1', '2', '3'])
 })
 
+test('a group does not wait for what a cancelled consumer has of another group', async () => {
+  await sendTo(next, queue, ['h1', { [HEADER.group]: 'h' }])
+  await pass()
+  other.consumer.settle(other.messages, { kind: 'accepted' })
+  await sendTo(next, queue, ['k1', { [HEADER.group]: 'k' }])
+  await pass()
+  await other.consumer.cancel()
+  const third = await ConsumerProbe.open(next, { queue, credit: 10 })
+  await sendTo(next, queue, ['k2', { [HEADER.group]: 'k' }], ['h2', { [HEADER.group]: 'h' }])
+  await pass()
+  expect([other.values, third.values]).toEqual([['h1', 'k1'], ['h2']])
+})
+
 test('a group goes on at once when its consumer is cancelled without a message', async () => {
   first.consumer.settle(first.messages, { kind: 'accepted' })
   await pass()
