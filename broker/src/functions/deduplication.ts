@@ -12,6 +12,8 @@ import { padded } from './queue-keys.ts'
 export interface SeenMessage {
   readonly messageId: string
   readonly sequence: number
+  /** The `sentAt` of its key; older brokers do not say. */
+  readonly sentAt?: string | undefined
 }
 
 /** Moves between queues are told apart for this long: a move whose outcome is unknown is repeated before. */
@@ -25,6 +27,8 @@ interface Key {
   readonly ms: number
   /** It is sent for the first time, whatever was seen before. */
   readonly isFirst?: boolean
+  /** A queue that has lost its data gives the same names again, and this tells its new messages from the old. */
+  readonly sentAt?: string | undefined
 }
 
 /** Undefined: the message is not looked up. */
@@ -33,7 +37,9 @@ export function deduplicationKey(policy: Policy, record: NewRecord): Key | undef
   if (move?.startsWith(FIRST_TIME) === true) {
     return { id: `m${move.slice(FIRST_TIME.length)}`, ms: MOVES_REMEMBERED_MS, isFirst: true }
   }
-  if (move !== undefined) return { id: `m${move}`, ms: MOVES_REMEMBERED_MS }
+  if (move !== undefined) {
+    return { id: `m${move}`, ms: MOVES_REMEMBERED_MS, sentAt: textHeader(record, HEADER.sentAt) }
+  }
   if (policy.deduplicationMs === 0) return undefined
   const own = textHeader(record, HEADER.deduplicationId)
   if (own === undefined && policy.deduplicationBy === 'id') return undefined

@@ -518,7 +518,10 @@ export class Queue {
     const key = deduplicationKey(policy, record)
     const isKnown = key !== undefined && key.isFirst !== true
     const before = isKnown ? store.deduplication.find(key.id, nowMs) : undefined
-    if (before !== undefined) return { kind: 'duplicate', ...before }
+    if (before !== undefined && (before.sentAt === undefined || before.sentAt === key?.sentAt)) {
+      const { sentAt: _, ...first } = before
+      return { kind: 'duplicate', ...first }
+    }
     const bytes = bodyBytesOf(record)
     const verdict = admission(policy, this.size, { length: 1, bytes })
     if (verdict === 'reject' && !isPromised) return { kind: 'full' }
@@ -527,7 +530,8 @@ export class Queue {
     const messageId = own ?? `${this.id}-${sequence}`
     // A transaction over queues is remembered as a whole, not by the names of its messages.
     if (key !== undefined && !(isPromised && headerOf(record, HEADER.movedFrom))) {
-      store.write(store.deduplication.remember(key.id, { messageId, sequence }, nowMs + key.ms))
+      const seen = { messageId, sequence, sentAt: key.sentAt }
+      store.write(store.deduplication.remember(key.id, seen, nowMs + key.ms))
     }
     const named =
       own === undefined ? withHeader(record, [HEADER.messageId, Buffer.from(messageId)]) : record

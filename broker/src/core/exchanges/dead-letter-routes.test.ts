@@ -235,6 +235,9 @@ describe('dead letters for streams', () => {
     const source = namesApart(4).find((name) => shardOf('queue', name, 4) === 0) ?? ''
     await exchange('dlx', 'fanout')
     await create(source, { deadLetterExchange: 'dlx' })
+    const keeper = namesApart(4).find((name) => name !== source) ?? ''
+    await create(keeper)
+    await bind('dlx', keeper, '')
     const stream = await streamAt(1)
     await send(source, 'before')
     await reject(source)
@@ -245,5 +248,6 @@ describe('dead letters for streams', () => {
     await reject(source)
     await cluster.clock.advance(100)
     expect(await read(stream)).toEqual(['before', 'after'])
+    expect(valuesOf(await receive(keeper))).toEqual(['before', 'after'])
   })
 })
