@@ -161,7 +161,7 @@ export async function authorizeGroup(
 
 /** The part of a call, by Remoting or by gRPC, that says who makes it. */
 export interface Attributed extends Pick<Call, 'services'> {
-  readonly caller?: Pick<Caller, 'user'>
+  readonly caller?: Pick<Caller, 'user'> | undefined
   readonly remote: { readonly address: string }
 }
 

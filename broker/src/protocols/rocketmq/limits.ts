@@ -14,6 +14,10 @@ export const GROUP_CHARACTERS_MAX = 255
 
 /** Bytes of requests of a connection that are not answered yet; behind them the socket is not read. */
 export const REQUEST_BYTES_AT_ONCE = 32 * 1024 * 1024
+/** Open calls of a gRPC connection: a push consumer has one for each topic, and more wait at the client. */
+export const STREAMS_MAX = 4_096
+/** Bytes of answers that wait for a gRPC client's windows; behind them its requests are refused. */
+export const UNSENT_BYTES_MAX = 128 * 1024 * 1024
 
 /** Queues that clients assume of a topic that nobody made. */
 export const DEFAULT_QUEUES = 4

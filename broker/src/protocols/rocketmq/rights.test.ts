@@ -1,7 +1,12 @@
 // A user without rights to a topic gets nothing of it, and does nothing to those who have them.
 
-import { PassThrough } from 'node:stream'
-import { ClientType, Code, MessageType, type TelemetryCommand } from '@robust/proto/rocketmq'
+import {
+  ClientType,
+  Code,
+  MessageType,
+  type Settings,
+  type TelemetryCommand,
+} from '@robust/proto/rocketmq'
 import { beforeEach, expect, test } from 'vitest'
 import type { Access } from '../../security/access.ts'
 import { RocketMqBench, type RocketMqClient } from '../../testing/rocketmq-fixtures.ts'
@@ -11,7 +16,6 @@ import { telemetry } from './grpc/clients.ts'
 import { ackMessage } from './grpc/consumers.ts'
 import { sendMessage } from './grpc/producers.ts'
 import { encodeReceipt } from './grpc/receipts.ts'
-import type { TelemetryStream } from './grpc/telemetry-channel.ts'
 import { REQUEST, RESPONSE } from './packets.ts'
 
 const isOwn = (name: string): boolean => name.endsWith('own')
@@ -56,9 +60,12 @@ function grpcCall(clientId: string, access: Access | undefined): GrpcCall {
 /** Resolves with the commands that the client is sent. */
 async function tellSettings(call: GrpcCall, settings: object): Promise<TelemetryCommand[]> {
   const written: TelemetryCommand[] = []
-  const stream = Object.assign(new PassThrough(), { write: written.push.bind(written) })
-  telemetry(call, stream as unknown as TelemetryStream)
-  stream.emit('data', { command: { $case: 'settings', value: settings } })
+  const value = settings as Settings
+  telemetry(call, {
+    listen: (reader) => reader.message({ command: { $case: 'settings', value } }),
+    write: (told) => written.push(told),
+    end: () => undefined,
+  })
   await done()
   return written
 }

@@ -26,7 +26,9 @@ import type {
 import { RateLimitedLog } from '../shared/rate-limited-log.ts'
 import type { Services } from './call.ts'
 import { RocketMqConnection } from './connection.ts'
-import { GrpcFront } from './grpc/server.ts'
+import { messagingService } from './grpc/service.ts'
+import { Http2Error } from './http2/frames.ts'
+import { GrpcConnection } from './http2/grpc.ts'
 import type { Doors } from './identity.ts'
 import { GRPC } from './members.ts'
 import { noCounts, type ServicesOptions, servicesOf } from './services.ts'
@@ -63,8 +65,6 @@ export class RocketMqServer implements ProtocolServer {
   readonly #options: RocketMqServerOptions
   readonly #tenants: PerTenant<Services>
   readonly #counts = noCounts()
-  /** The tenants in which a gRPC connection counts, by the address and port of its socket. */
-  readonly #grpcTenants = new Map<string, Set<string>>()
   readonly #doors: Doors
   readonly #connections = new Set<RocketMqConnection>()
   /** Connections whose clients are sent to other brokers. */
@@ -73,8 +73,8 @@ export class RocketMqServer implements ProtocolServer {
   readonly #listeners: Listener[] = []
   #onEmpty: (() => void) | undefined
   #own: OwnCertificate | undefined
-  #grpc: GrpcFront | undefined
-  readonly #streams = new Set<Peer['stream']>()
+  /** The sockets of gRPC, each with the tenants in which it counts. */
+  readonly #streams = new Map<Peer['stream'], { grpc: GrpcConnection; tenants: Set<string> }>()
   /** Streams that came during a drain, by old routes. The drain does not wait for them. */
   readonly #late = new Set<Peer['stream']>()
 
@@ -104,7 +104,7 @@ export class RocketMqServer implements ProtocolServer {
     })
     // A gRPC connection stays, for other tenants may share it. It must not count against the limit of a namesake.
     authenticator.onTenantEnd((tenant) => {
-      for (const tenants of this.#grpcTenants.values()) {
+      for (const { tenants } of this.#streams.values()) {
         if (tenants.delete(tenant)) options.admission.tenants?.leave(tenant)
       }
     })
@@ -158,7 +158,8 @@ export class RocketMqServer implements ProtocolServer {
       tls,
       mixed: { certificate: this.#certificate(), ...(isGrpc && { alpn: ['h2'] }) },
       proxyProtocol: proxied.includes(listenerName),
-      onPeer: (peer) => (isGrpc ? this.#acceptGrpc(peer) : this.#accept(peer, listenerName, port)),
+      onPeer: (peer) =>
+        isGrpc ? this.#acceptGrpc(peer, port) : this.#accept(peer, listenerName, port),
       onCertificates: (err) => err && log.error({ errId: 'BAD_CERTIFICATE', err }, BAD_CERTIFICATE),
       onError: (err) =>
         log.error({ errId: 'ROCKETMQ_LISTENER_FAILED', err }, 'a listener has trouble'),
@@ -169,7 +170,7 @@ export class RocketMqServer implements ProtocolServer {
     this.#tenants.stop()
     const stopped = this.#listeners.splice(0).map((listener) => listener.stop())
     for (const connection of [...this.#connections]) connection.end()
-    this.#grpc?.stop()
+    for (const stream of this.#streams.keys()) stream.destroy()
     if (this.#connections.size > 0) await this.#empty()
     this.disconnectAll()
     await Promise.all(stopped)
@@ -186,7 +187,7 @@ export class RocketMqServer implements ProtocolServer {
   }
 
   disconnectAll(): void {
-    for (const stream of [...this.#streams]) stream.destroy()
+    for (const stream of this.#streams.keys()) stream.destroy()
     for (const connection of [...this.#connections]) connection.destroy()
   }
 
@@ -207,7 +208,7 @@ export class RocketMqServer implements ProtocolServer {
     for (const connection of moved) connection.refuse()
     if (!everyone || moved.length === count || this.#streams.size === this.#late.size)
       return moved.length
-    this.#grpc?.drain()
+    for (const { grpc } of this.#streams.values()) grpc.http2.drain()
     return count
   }
 
@@ -246,8 +247,9 @@ export class RocketMqServer implements ProtocolServer {
     return false
   }
 
-  #acceptGrpc({ stream }: Peer): void {
-    const { admission, log } = this.#options
+  #acceptGrpc(peer: Peer, port: number): void {
+    const { admission } = this.#options
+    const { stream } = peer
     this.#ended.opened++
     const isRefused = admission.isOverrun || admission.admit(GRPC) !== undefined
     // A producer sends a message group to one broker only, until its next route names another.
@@ -256,33 +258,46 @@ export class RocketMqServer implements ProtocolServer {
       return
     }
     if (isRefused) this.#late.add(stream)
-    this.#streams.add(stream)
-    const { remoteAddress, remotePort } = stream as Partial<Socket>
-    const remote = `${remoteAddress} ${remotePort}`
     const tenants = new Set<string>()
-    this.#grpcTenants.set(remote, tenants)
+    this.#streams.set(stream, { grpc: this.#serveGrpc(peer, port), tenants })
     stream.once('close', () => {
       const { bytesRead = 0, bytesWritten = 0 } = stream as Partial<Socket>
       this.#ended.bytesIn += bytesRead
       this.#ended.bytesOut += bytesWritten
       this.#streams.delete(stream)
       this.#late.delete(stream)
-      this.#grpcTenants.delete(remote)
       for (const tenant of tenants) admission.tenants?.leave(tenant)
     })
-    const port = this.#options.listenOptions.ports[GRPC] ?? 0
-    this.#grpc ??= new GrpcFront({
-      servicesOf: (tenant) => this.#tenants.get(tenant),
-      enter: (remote, tenant) => this.#enterGrpc(`${remote.address} ${remote.port}`, tenant),
-      doors: this.#doors,
-      log,
-      port,
-    })
-    this.#grpc.take(stream)
   }
 
-  #enterGrpc(remote: string, tenant: string): string | undefined {
-    const tenants = this.#grpcTenants.get(remote)
+  #serveGrpc(peer: Peer, port: number): GrpcConnection {
+    const { clock, log } = this.#options
+    const doors = this.#doors
+    const { stream: socket, address } = peer
+    const onFault = (err: unknown): void => {
+      const fields = { errId: 'ROCKETMQ_REQUEST_FAILED', err }
+      log.error(fields, 'a request failed by a fault of the broker')
+    }
+    const warn = (reason: string): void => {
+      const fields = { errId: 'ROCKETMQ_BAD_GRPC', reason, remote: address }
+      doors.log.warn(fields, 'a client has broken the rules of gRPC or HTTP/2')
+    }
+    const methods = messagingService({
+      servicesOf: (tenant) => this.#tenants.get(tenant),
+      enter: (tenant) => this.#enterGrpc(socket, tenant),
+      remote: { address, port: peer.port },
+      certificateName: peer.certificateName,
+      doors,
+      onFault,
+      port,
+    })
+    const onError = (error: unknown) =>
+      error instanceof Http2Error ? warn(error.message) : onFault(error)
+    return new GrpcConnection({ socket, clock, methods, onError, onRefused: warn })
+  }
+
+  #enterGrpc(stream: Peer['stream'], tenant: string): string | undefined {
+    const tenants = this.#streams.get(stream)?.tenants
     if (tenants === undefined || tenants.has(tenant)) return undefined
     const refusal = this.#options.admission.tenants?.enter(tenant)
     if (refusal === undefined) tenants.add(tenant)

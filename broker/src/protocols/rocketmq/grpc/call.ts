@@ -1,7 +1,6 @@
 /** A call as a handler is given it, and who calls. */
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import type { Metadata } from '@grpc/grpc-js'
 import { Code, type Resource } from '@robust/proto/rocketmq'
 import type { Access } from '../../../security/access.ts'
 import type { Services } from '../call.ts'
@@ -15,14 +14,20 @@ export interface GrpcCall {
   /** Undefined: everything is allowed. */
   readonly access: Access | undefined
   readonly clientId: string
-  readonly caller?: { readonly user: string }
+  readonly caller?: { readonly user: string } | undefined
   /** The client library's language, such as `JAVA` or `PYTHON`. */
-  readonly language?: string
+  readonly language?: string | undefined
   readonly remote: { readonly address: string; readonly port: number }
   /** Hexadecimal: that of this broker, as messages carry it. */
   readonly host: string
   /** Aborted when the client has gone, or its time is up. */
   readonly gone: AbortSignal
+}
+
+/** The other end of a connection. */
+export interface Origin extends Pick<GrpcCall, 'remote'> {
+  /** The common name of a verified client certificate. */
+  readonly certificateName: string | undefined
 }
 
 const CREDENTIAL = /Credential=([^,/\s]+)/
@@ -32,24 +37,20 @@ const SKEW_MS = 15 * 60_000
 /** Rejects with GrpcError: UNAUTHORIZED, CLIENT_ID_REQUIRED. */
 export async function identify(
   { authenticator, accessKeys, clock, bans }: Doors,
-  metadata: Metadata,
-  address: string,
+  headers: ReadonlyMap<string, string>,
+  { remote: { address }, certificateName }: Origin,
 ): Promise<Pick<GrpcCall, 'access' | 'clientId' | 'caller' | 'language'>> {
-  const clientId = textIn(metadata, 'x-mq-client-id')
+  const clientId = headers.get('x-mq-client-id') ?? ''
   if (clientId === '') throw new GrpcError(Code.CLIENT_ID_REQUIRED, 'the client has no id')
-  const authorization = textIn(metadata, 'authorization')
+  const authorization = headers.get('authorization') ?? ''
   const keyId = CREDENTIAL.exec(authorization)?.[1]
   const refused = (why: string): GrpcError => new GrpcError(Code.UNAUTHORIZED, why)
   let found: Awaited<ReturnType<typeof authenticator.greet>>
   if (keyId === undefined || authenticator.isOpen) {
-    found = await authenticator.greet({
-      clientId,
-      certificateName: undefined,
-      remoteAddress: address,
-    })
+    found = await authenticator.greet({ clientId, certificateName, remoteAddress: address })
   } else {
     const key = accessKeys.find(keyId)
-    const signedAt = textIn(metadata, 'x-mq-date-time')
+    const signedAt = headers.get('x-mq-date-time') ?? ''
     const isRight =
       key !== undefined &&
       Math.abs(timeOf(signedAt) - clock.wallMs()) < SKEW_MS &&
@@ -63,13 +64,8 @@ export async function identify(
     clientId,
     access: found.access,
     caller: found,
-    language: textIn(metadata, 'x-mq-language'),
+    language: headers.get('x-mq-language') ?? '',
   }
-}
-
-function textIn(metadata: Metadata, name: string): string {
-  const [value] = metadata.get(name)
-  return value === undefined ? '' : String(value)
 }
 
 /** `20260102T030405Z`; NaN: it is none. */

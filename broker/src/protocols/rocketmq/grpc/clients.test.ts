@@ -1,13 +1,11 @@
 // Clients of version 5 as tools over Remoting see them and set them up.
 
-import { PassThrough } from 'node:stream'
 import { ClientType, type Settings, type TelemetryCommand } from '@robust/proto/rocketmq'
 import { beforeEach, expect, test } from 'vitest'
 import { RocketMqBench, type RocketMqClient } from '../../../testing/rocketmq-fixtures.ts'
 import type { Fields } from '../codec/remoting-command.ts'
 import { REQUEST, RESPONSE } from '../packets.ts'
 import { telemetry } from './clients.ts'
-import type { TelemetryStream } from './telemetry-channel.ts'
 
 let bench: RocketMqBench
 let tool: RocketMqClient
@@ -20,7 +18,6 @@ beforeEach(async () => {
 /** Resolves with the settings that the client is answered. */
 async function connect(value: object): Promise<Settings | undefined> {
   const written: TelemetryCommand[] = []
-  const stream = Object.assign(new PassThrough(), { write: written.push.bind(written) })
   const call = {
     services: bench.services,
     access: undefined,
@@ -30,8 +27,12 @@ async function connect(value: object): Promise<Settings | undefined> {
     gone: new AbortController().signal,
     onFault: () => undefined,
   }
-  telemetry(call, stream as unknown as TelemetryStream)
-  stream.emit('data', { command: { $case: 'settings', value } })
+  telemetry(call, {
+    listen: (reader) =>
+      reader.message({ command: { $case: 'settings', value: value as Settings } }),
+    write: (told) => written.push(told),
+    end: () => undefined,
+  })
   await bench.logs.commit()
   const command = written[0]?.command
   return command?.$case === 'settings' ? command.value : undefined

@@ -1,5 +1,4 @@
 /** Clients of version 5 tell of themselves over a stream that stays open, by which they are asked, too. */
-import { status as grpcStatus } from '@grpc/grpc-js'
 import {
   ClientType,
   Code,
@@ -42,16 +41,18 @@ const CONSUMERS: readonly (ClientType | undefined)[] = [
 export function telemetry(call: GrpcCall, stream: TelemetryStream): void {
   const channel = new TelemetryChannel(stream)
   const { clients } = call.services
-  call.gone.addEventListener('abort', () => clients.closed(channel))
-  stream.on('end', () => {
+  let isOpen = true
+  const end = (): void => {
+    isOpen = false
     clients.closed(channel)
     stream.end()
-  })
-  const take = (command: TelemetryCommand): void => {
+  }
+  const message = (command: TelemetryCommand): void => {
     if (channel.take(command) || command.command?.$case !== 'settings') return
     const { value } = command.command
     answer(call, value).then(
       (settings) => {
+        if (!isOpen) return
         channel.client = clientOf(call, value)
         const topics = value.pubSub?.$case === 'publishing' ? value.pubSub.value.topics : []
         channel.topics = new Map(topics.map((each) => [topicOf(call, each), each]))
@@ -61,15 +62,12 @@ export function telemetry(call: GrpcCall, stream: TelemetryStream): void {
         stream.write({ status: OK, command: { $case: 'settings', value: settings } })
       },
       (error: unknown) => {
-        const details = error instanceof Error ? error.message : String(error)
-        stream.emit(
-          'error',
-          Object.assign(new Error(details), { code: grpcStatus.INVALID_ARGUMENT, details }),
-        )
+        const why = error instanceof Error ? error.message : String(error)
+        stream.end({ status: 'invalidArgument', message: why })
       },
     )
   }
-  stream.on('data', take)
+  stream.listen({ message, end })
 }
 
 /** Rejects with GrpcError: UNSUPPORTED, ILLEGAL_CONSUMER_GROUP. */

@@ -1,6 +1,5 @@
 /** Consumers: messages under a lease, and what becomes of them. */
 
-import type { ServerWritableStream } from '@grpc/grpc-js'
 import {
   type AckMessageRequest,
   type AckMessageResponse,
@@ -16,6 +15,7 @@ import {
   type Resource,
 } from '@robust/proto/rocketmq'
 import { type Filter, filterOf } from '../filters.ts'
+import type { ServerCall } from '../http2/grpc.ts'
 import { EXPRESSION } from '../packets.ts'
 import { receive, receiveLite, stillWanted } from '../receive.ts'
 import { liteGroupOf } from '../shards/lite-groups.ts'
@@ -35,7 +35,7 @@ const WAIT_MS_MAX = 60_000
 /** One that can be in a receipt handle. */
 const ATTEMPT = /^[\w-]{8,64}$/
 
-type Stream = ServerWritableStream<ReceiveMessageRequest, ReceiveMessageResponse>
+type Stream = ServerCall<ReceiveMessageRequest, ReceiveMessageResponse>
 
 /** A status, the messages, and the time of the answer. */
 export async function receiveMessage(call: GrpcCall, stream: Stream): Promise<void> {

@@ -1,7 +1,6 @@
 // Calls that no client would make, by seed: fields that are missing or absurd. Each gets a status in an answer that can be
-// encoded, and none is an error of the broker. Bytes that are no protobuf never get past the gRPC library.
+// encoded, and none is an error of the broker. Bytes that are no protobuf are the matter of `http2/`.
 
-import { Metadata } from '@grpc/grpc-js'
 import * as messages from '@robust/proto/rocketmq'
 import { expect, test } from 'vitest'
 import { CASES, type Chance, chanceOf, SEEDS } from '../../../testing/fuzzing.ts'
@@ -86,16 +85,17 @@ test.each(SEEDS)(`${CASES} calls of every kind, seed %i`, { timeout: 120_000 }, 
   const below = chanceOf(seed)
   const bench = await new RocketMqBench().start()
   bench.topic('orders', 2)
-  const faults: object[] = []
-  const note = (fields: object): void => void faults.push(fields)
+  const faults: unknown[] = []
   const service = messagingService({
     servicesOf: () => bench.services,
     enter: () => undefined,
     doors: bench.doors(),
-    log: { debug: note, info: note, warn: note, error: note },
+    remote: { address: '127.0.0.1', port: 1 },
+    certificateName: undefined,
+    onFault: (error) => faults.push(error),
     port: 8081,
   })
-  const metadata = Metadata.fromHttp2Headers({ 'x-mq-client-id': 'c' })
+  const headers = new Map([['x-mq-client-id', 'c']])
   const handles: string[] = []
   let ended = 0
   for (let at = 0; at < CASES; at++) {
@@ -109,18 +109,9 @@ test.each(SEEDS)(`${CASES} calls of every kind, seed %i`, { timeout: 120_000 }, 
       if (answer.content?.$case === 'message')
         handles.push(answer.content.value.systemProperties?.receiptHandle ?? '')
     }
-    const call = {
-      request,
-      metadata,
-      write,
-      end: () => ended++,
-      on: () => undefined,
-      getPeer: () => '127.0.0.1:1',
-    }
-    service[name](call as never, (_error: unknown, answer: unknown) => {
-      responseSerialize(answer as never)
-      ended++
-    })
+    const { signal: gone } = new AbortController()
+    const listen = () => undefined
+    service.get(path)?.handle({ request, headers, gone, listen, write, end: () => ended++ })
     await settle()
     if (below(50) === 0) await bench.logs.clock.advance(31_000)
     if (faults.length > 0) expect(faults, `${name} ${JSON.stringify(request)}`).toEqual([])

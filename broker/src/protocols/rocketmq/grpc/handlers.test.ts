@@ -1,6 +1,5 @@
 // Calls of clients of version 5 over real logs in virtual time, without the library that carries them.
 
-import type { ServerWritableStream } from '@grpc/grpc-js'
 import {
   Code,
   Encoding,
@@ -13,6 +12,7 @@ import { beforeEach, expect, test } from 'vitest'
 import { recordOf } from '../../../testing/log-fixtures.ts'
 import { RocketMqBench } from '../../../testing/rocketmq-fixtures.ts'
 import { joinProperties, readStored } from '../codec/stored-message.ts'
+import type { ServerCall } from '../http2/grpc.ts'
 import { REQUEST, RESPONSE } from '../packets.ts'
 import type { GrpcCall } from './call.ts'
 import {
@@ -90,10 +90,7 @@ async function received(invisibleSeconds = 10) {
   const write = ({ content }: ReceiveMessageResponse) => contents.push(content)
   const stream = { request, write } as unknown
   await done(
-    receiveMessage(
-      call,
-      stream as ServerWritableStream<ReceiveMessageRequest, ReceiveMessageResponse>,
-    ),
+    receiveMessage(call, stream as ServerCall<ReceiveMessageRequest, ReceiveMessageResponse>),
   )
   const messages = contents.flatMap((each) => (each?.$case === 'message' ? each.value : []))
   const [status] = contents

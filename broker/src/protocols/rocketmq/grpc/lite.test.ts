@@ -1,6 +1,5 @@
 // Lite topics of clients of version 5, over real logs in virtual time.
 
-import type { ServerWritableStream } from '@grpc/grpc-js'
 import {
   Code,
   Encoding,
@@ -15,6 +14,7 @@ import { beforeEach, expect, test, vi } from 'vitest'
 import { RocketMqBench } from '../../../testing/rocketmq-fixtures.ts'
 import { settle } from '../../../testing/virtual-clock.ts'
 import type { Client } from '../clients.ts'
+import type { ServerCall } from '../http2/grpc.ts'
 import type { GrpcCall } from './call.ts'
 import { ackMessage, receiveMessage } from './consumers.ts'
 import { statusOf } from './errors.ts'
@@ -88,7 +88,7 @@ function begin(waitSeconds: number, clientId = 'c') {
   const stream = { request, write } as unknown
   return receiveMessage(
     { ...call, clientId },
-    stream as ServerWritableStream<ReceiveMessageRequest, ReceiveMessageResponse>,
+    stream as ServerCall<ReceiveMessageRequest, ReceiveMessageResponse>,
   ).then(() => contents.flatMap((each) => (each?.$case === 'message' ? each.value : [])))
 }
 

@@ -1,6 +1,5 @@
 /** Queues read by offset: what is defined for clients of version 5, and answered by no other broker yet. */
 
-import type { ServerWritableStream } from '@grpc/grpc-js'
 import {
   Code,
   FilterType,
@@ -20,6 +19,7 @@ import type { Topic } from '../../../core/topics/topic-logs.ts'
 import { authorizeGroup, shardOfGroup } from '../call.ts'
 import { readStored } from '../codec/stored-message.ts'
 import { filterOf } from '../filters.ts'
+import type { ServerCall } from '../http2/grpc.ts'
 import { PULL_MESSAGES_MAX, PULL_WAIT_MS_MAX } from '../limits.ts'
 import { EXPRESSION } from '../packets.ts'
 import { traceDelivered } from '../tracing.ts'
@@ -45,7 +45,7 @@ async function queueOf(call: GrpcCall, queue: MessageQueue | undefined): Promise
   return { topic, partition, shard: call.services.topics.shardOf(topic, partition) }
 }
 
-type Stream = ServerWritableStream<PullMessageRequest, PullMessageResponse>
+type Stream = ServerCall<PullMessageRequest, PullMessageResponse>
 
 export async function pullMessage(call: GrpcCall, stream: Stream): Promise<void> {
   const { request } = stream

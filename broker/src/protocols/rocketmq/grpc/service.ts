@@ -1,19 +1,11 @@
 /** The service of clients of version 5: who calls, which handler, and what went wrong, as a status in the answer. */
-import {
-  status as grpcStatus,
-  type handleServerStreamingCall,
-  type handleUnaryCall,
-  type Metadata,
-  type ServerWritableStream,
-} from '@grpc/grpc-js'
-import type { MessagingServiceServer, Status } from '@robust/proto/rocketmq'
-import { Code } from '@robust/proto/rocketmq'
+import { Code, MessagingServiceService, type Status } from '@robust/proto/rocketmq'
 import { homeOf } from '../../../security/access.ts'
-import type { ProtocolLog } from '../../shared/protocol-server.ts'
 import type { Services } from '../call.ts'
+import type { Method, ServerCall } from '../http2/grpc.ts'
 import type { Doors } from '../identity.ts'
 import { hostBytes } from '../names.ts'
-import { type GrpcCall, identify } from './call.ts'
+import { type GrpcCall, identify, type Origin } from './call.ts'
 import { heartbeat, notifyTermination, telemetry } from './clients.ts'
 import {
   ackMessage,
@@ -27,68 +19,72 @@ import { getOffset, pullMessage, queryOffset, updateOffset } from './offsets.ts'
 import { endTransaction, recallMessage, sendMessage } from './producers.ts'
 import { queryAssignment, queryRoute } from './routes.ts'
 
-export interface GrpcServiceOptions {
+export interface GrpcServiceOptions extends Origin, Pick<GrpcCall, 'onFault'> {
   readonly servicesOf: (tenant: string) => Services
   /** Counts the client's connection in the tenant, once. Returns the reason if the tenant has too many. */
-  readonly enter: (remote: GrpcCall['remote'], tenant: string) => string | undefined
+  readonly enter: (tenant: string) => string | undefined
   readonly doors: Doors
-  readonly log: ProtocolLog
   readonly port: number
 }
 
-/** Every kind of call has it. */
-interface Called {
-  readonly metadata: Metadata
-  getPeer(): string
-  on(event: 'cancelled', listener: () => void): unknown
+type Definitions = typeof MessagingServiceService
+type Name = keyof Definitions
+type Handler<Asked, Told> = (called: ServerCall<Asked, Told>) => void
+type Handlers = {
+  readonly [N in Name]: Handler<
+    ReturnType<Definitions[N]['requestDeserialize']>,
+    Parameters<Definitions[N]['responseSerialize']>[0]
+  >
 }
 
-export function messagingService(options: GrpcServiceOptions): MessagingServiceServer {
-  const { servicesOf, enter, doors, log, port } = options
-  const onFault = (err: unknown): void =>
-    log.error(
-      { errId: 'ROCKETMQ_REQUEST_FAILED', err },
-      'a request failed by a fault of the broker',
-    )
+/** The methods of one connection, by path. */
+export function messagingService(options: GrpcServiceOptions): ReadonlyMap<string, Method> {
+  const entries = Object.entries(handlersOf(options)).map(([name, handle]) => {
+    const definition = MessagingServiceService[name as Name]
+    return [definition.path, { ...definition, handle } as Method] as const
+  })
+  return new Map(entries)
+}
+
+function handlersOf(options: GrpcServiceOptions): Handlers {
+  const { servicesOf, enter, doors, remote, onFault, port } = options
   const host = hostBytes('127.0.0.1', port).toString('hex')
 
   /** Rejects with GrpcError. */
-  const open = async (called: Called, gone = goneSignal(called)): Promise<GrpcCall> => {
-    const remote = addressIn(called.getPeer())
-    const who = await identify(doors, called.metadata, remote.address)
-    const tenant = homeOf(who.access)
-    const refusal = enter(remote, tenant)
+  const open = async (headers: ReadonlyMap<string, string>, gone: AbortSignal) => {
+    const { access, clientId, caller, language } = await identify(doors, headers, options)
+    const tenant = homeOf(access)
+    const refusal = enter(tenant)
     if (refusal !== undefined) throw new GrpcError(Code.TOO_MANY_REQUESTS, refusal)
     const services = servicesOf(tenant)
-    return { services, remote, host, gone, onFault, ...who }
+    return { services, remote, host, gone, onFault, access, clientId, caller, language }
   }
 
   const unary =
     <Asked, Told extends { status: Status | undefined }>(
       handler: (call: GrpcCall, asked: Asked) => Promise<Told>,
       none: Omit<Told, 'status'>,
-    ): handleUnaryCall<Asked, Told> =>
-    (called, reply) => {
-      open(called, NEVER)
-        .then((call) => handler(call, called.request))
-        .then(
-          (told) => reply(null, told),
-          (error: unknown) => reply(null, { ...none, status: statusOf(error, onFault) } as Told),
-        )
+    ): Handler<Asked, Told> =>
+    async (called) => {
+      try {
+        called.write(await handler(await open(called.headers, NEVER), called.request))
+      } catch (error) {
+        called.write({ ...none, status: statusOf(error, onFault) } as Told)
+      }
+      called.end()
     }
 
   const streaming =
     <Asked, Told extends { content?: { $case: 'status'; value: Status } | object | undefined }>(
-      handler: (call: GrpcCall, stream: ServerWritableStream<Asked, Told>) => Promise<void>,
-    ): handleServerStreamingCall<Asked, Told> =>
-    (stream) => {
-      open(stream)
-        .then((call) => handler(call, stream))
-        .catch((error: unknown) => {
-          const value = statusOf(error, onFault)
-          stream.write({ content: { $case: 'status', value } } as Told)
-        })
-        .finally(() => stream.end())
+      handler: (call: GrpcCall, called: ServerCall<Asked, Told>) => Promise<void>,
+    ): Handler<Asked, Told> =>
+    async (called) => {
+      try {
+        await handler(await open(called.headers, called.gone), called)
+      } catch (error) {
+        called.write({ content: { $case: 'status', value: statusOf(error, onFault) } } as Told)
+      }
+      called.end()
     }
 
   return {
@@ -108,31 +104,15 @@ export function messagingService(options: GrpcServiceOptions): MessagingServiceS
     queryOffset: unary(queryOffset, { offset: 0 }),
     recallMessage: unary(recallMessage, { messageId: '' }),
     syncLiteSubscription: unary(syncLiteSubscription, {}),
-    telemetry: (stream) => {
-      open(stream).then(
-        (call) => telemetry(call, stream),
-        (error: unknown) => {
-          const { message } = statusOf(error, onFault)
-          const code = grpcStatus.UNAUTHENTICATED
-          stream.emit('error', Object.assign(new Error(message), { code, details: message }))
-        },
-      )
+    telemetry: async (called) => {
+      try {
+        telemetry(await open(called.headers, called.gone), called)
+      } catch (error) {
+        called.end({ status: 'unauthenticated', message: statusOf(error, onFault).message })
+      }
     },
   }
 }
 
 /** No unary handler waits for long, and a signal for each call costs as much as storing its message. */
 const NEVER = new AbortController().signal
-
-function goneSignal(called: Called): AbortSignal {
-  const gone = new AbortController()
-  called.on('cancelled', () => gone.abort())
-  return gone.signal
-}
-
-/** `127.0.0.1:1234`, `[::1]:1234`. */
-function addressIn(peer: string): GrpcCall['remote'] {
-  const at = peer.lastIndexOf(':')
-  const address = peer.slice(0, Math.max(0, at)).replace(/^\[|\]$/g, '')
-  return { address, port: Number(peer.slice(at + 1)) || 0 }
-}

@@ -1,14 +1,18 @@
 /** Requests to a client of version 5, by the stream that it keeps open. What tools of Remoting want to know is translated. */
-import type { ServerDuplexStream } from '@grpc/grpc-js'
+
 import { Code, type Resource, type TelemetryCommand } from '@robust/proto/rocketmq'
 import type { Answer } from '../call.ts'
 import type { Channel, Client, Push, RemoteCheck } from '../clients.ts'
 import { readStored } from '../codec/stored-message.ts'
+import type { ServerCall } from '../http2/grpc.ts'
 import { REQUEST, RESPONSE } from '../packets.ts'
 import { OK } from './errors.ts'
 import { toMessage } from './messages.ts'
 
-export type TelemetryStream = ServerDuplexStream<TelemetryCommand, TelemetryCommand>
+export type TelemetryStream = Pick<
+  ServerCall<TelemetryCommand, TelemetryCommand>,
+  'listen' | 'write' | 'end'
+>
 
 type Command = NonNullable<TelemetryCommand['command']>
 
