@@ -45,6 +45,7 @@ function method(handle: (call: Call) => void, requestStream = false): Method<Buf
 export function connected(hello: Buffer = HELLO) {
   const clock = new VirtualClock()
   const held: Call[] = []
+  const heard: Buffer[] = []
   const errors: unknown[] = []
   const written: Buffer[] = []
   const socket = new MemoryStream((bytes) => written.push(bytes))
@@ -52,11 +53,17 @@ export function connected(hello: Buffer = HELLO) {
     call.write(call.request)
     call.end()
   }
-  const chat = (call: Call) =>
-    call.listen({ message: (each) => call.write(each), end: () => call.end() })
+  const chat = (call: Call) => {
+    const message = (each: Buffer) => {
+      heard.push(each)
+      call.write(each)
+    }
+    call.listen({ message, end: () => call.end() })
+  }
   const methods = new Map<string, Method>([
     ['/echo', method(echo)],
     ['/hold', method((call) => held.push(call))],
+    ['/poll', { ...method((call) => held.push(call)), responseStream: true }],
     ['/chat', method(chat, true)],
   ])
   const onError = (error: unknown) => errors.push(error)
@@ -68,7 +75,7 @@ export function connected(hello: Buffer = HELLO) {
     await settle()
     return describe(Buffer.concat(written.splice(0)))
   }
-  return { clock, held, errors, socket, grpc, send }
+  return { clock, held, heard, errors, socket, grpc, send }
 }
 
 function describe(bytes: Buffer): string[] {

@@ -90,6 +90,11 @@ export class Http2Connection implements Wire {
     socket.resume()
   }
 
+  /** Bytes that wait for a window or for the socket. */
+  get unsentBytes(): number {
+    return this.blockedBytes + this.#outbox.pendingBytes
+  }
+
   /**
    * Tells the client to open another connection, and ends this one with its last answer, or after 5 s. Requests that
    * are on their way are served: the answer to a ping shows that no more will come (section 6.8).

@@ -70,10 +70,15 @@ test('a client of another protocol is told so at its first bytes', async () => {
 
 const full = frame(FRAME.data, 0, 1, Buffer.alloc(16_384))
 const large = (id: number) => Buffer.concat([open(id), frame(FRAME.data, 0, id, prefix(16e6))])
+const longName = Buffer.concat([
+  request('/echo'),
+  encodeHeaders({ ['a'.repeat(257)]: '' }).subarray(1),
+])
 const page = encodeHeaders({ ':method': 'GET', ':scheme': 'http', ':path': '/' })
 
 test.each([
   ['a request without a path', [frame(1, FLAG.endHeaders, 1, Buffer.of(0x83))], 'reset protocol'],
+  ['a very long name', [frame(1, FLAG.endHeaders, 1, longName), last(1)], 'reset protocol'],
   ['a request for a page', [frame(1, FLAG.endHeaders, 1, page)], ':status 415'],
   ['no message', [open(1), last(1, NONE)], 'grpc-status 13'],
   ['half a message', [open(1, '/chat'), last(1, prefix(9))], 'grpc-status 13'],
@@ -116,6 +121,36 @@ test('a client that takes no answers gets no more, until it has dropped some', a
   held[0]?.write(Buffer.allocUnsafe(UNSENT_BYTES_MAX))
   expect(await send(call(3, '/echo'))).toEqual(['1 :status 200', '3 grpc-status 8'])
   expect(await send(cancel(1), setting(4, 99), call(5, '/echo'))).toEqual(answered(5))
+})
+
+test.each([
+  ['its window', 0],
+  ['its socket', INT31_MAX - 65_535],
+])('polls end unanswered when too much waits for %s, and other calls do not', async (_, window) => {
+  const { send, held, socket } = connected()
+  await send(setting(4, window), more(0, window || 1), call(1, '/poll'), call(3, '/poll'), call(5))
+  socket.cork()
+  held[0]?.write(Buffer.allocUnsafe(UNSENT_BYTES_MAX))
+  expect(held.map(({ gone }) => gone.aborted)).toEqual([false, true, false])
+  socket.cut()
+})
+
+test('small answers that wait for a window are joined', async () => {
+  const { send, held } = connected()
+  await send(setting(4, 0), call(1))
+  for (let at = 0; at < 3_000; at++) held[0]?.write(Buffer.from('hi'))
+  expect(await send(more(1, 1e6))).toEqual(['1 :status 200', '1 data 16380', '1 data 4620'])
+})
+
+test('what follows a large message on a stream does not keep it in memory', async () => {
+  const { send, heard } = connected()
+  const data = (bytes: Buffer, flags = 0) => frame(FRAME.data, flags, 1, bytes)
+  // The padding uses up the window, and the new one has room for the next message.
+  const padding = data(Buffer.of(0), FLAG.padded)
+  const end = data(Buffer.concat([Buffer.of(0), message('hi')]))
+  await send(open(1, '/chat'), data(prefix(65_537)), full, full, full, full, padding, end)
+  expect(heard.map(({ length }) => length)).toEqual([65_537, 2])
+  expect(heard[1]?.buffer === heard[0]?.buffer).toBe(false)
 })
 
 test('a client that resets its streams cannot begin more calls than it may have', async () => {

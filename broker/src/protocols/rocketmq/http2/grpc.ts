@@ -67,12 +67,15 @@ const HEAD = { ':status': '200', 'content-type': 'application/grpc' }
 const BEGUN = encodeHeaders(HEAD)
 const DONE = encodeHeaders({ 'grpc-status': '0' })
 const NO_GRPC = encodeHeaders({ ':status': '415' })
+const UNREAD = 'the client does not read its answers'
 
 export class GrpcConnection {
   readonly options: GrpcOptions
   readonly http2: Http2Connection
   /** Calls that have not ended. A client that resets its streams frees them, but not their handlers. */
   calls = 0
+  /** Calls that have asked for a stream of answers, which has not begun. */
+  readonly polls = new Set<Call>()
   /** Bytes of the messages that are larger than a first window, from their admission until their call is done with them. */
   #largeBytes = 0
   /** Calls whose large message waits for room, in order, with its bytes. */
@@ -98,6 +101,16 @@ export class GrpcConnection {
   release(call: Call, bytes: number): void {
     this.#largeBytes -= bytes
     if (this.#waiting.delete(call) || bytes > 0) this.#admit()
+  }
+
+  /**
+   * A few bytes ask for megabytes, so polls end when too much is unsent. Their handlers hear of it before they write,
+   * and give back what they have leased.
+   */
+  shed(): void {
+    if (this.http2.unsentBytes <= UNSENT_BYTES_MAX) return
+    for (const call of this.polls) call.refuse('resourceExhausted', UNREAD)
+    this.polls.clear()
   }
 
   #admit(): void {
@@ -152,7 +165,7 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
     this.#connection.calls++
     this.#stream.listener = this
     if (this.#method === undefined) {
-      this.#refuse('unimplemented', 'the service has no such method')
+      this.refuse('unimplemented', 'the service has no such method')
     } else if (this.#method.requestStream) this.#handle(this.#method)
   }
 
@@ -201,6 +214,8 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
     if (!this.#hasAnswerBegun) this.#stream.respond(BEGUN)
     this.#hasAnswerBegun = true
     this.#stream.write(bytes)
+    this.#connection.polls.delete(this)
+    this.#connection.shed()
   }
 
   end(failure?: Failure): void {
@@ -243,11 +258,11 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
     }
     const wanted = this.#wanted()
     if (wanted > PREFIX_BYTES + COMMAND_BYTES_MAX) {
-      this.#refuse('resourceExhausted', `a message has at most ${COMMAND_BYTES_MAX} bytes`)
-    } else if (this.#length > wanted) this.#refuse('internal', 'the method takes one message')
+      this.refuse('resourceExhausted', `a message has at most ${COMMAND_BYTES_MAX} bytes`)
+    } else if (this.#length > wanted) this.refuse('internal', 'the method takes one message')
     else if (!this.#hasRequestEnded) this.#askFor(wanted)
     else if (this.#length !== (isStream ? 0 : wanted)) {
-      this.#refuse('internal', 'the request ends before its message')
+      this.refuse('internal', 'the request ends before its message')
     } else if (isStream) this.#endReading()
     else {
       this.request = this.#take(method)
@@ -267,15 +282,17 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
     const bytes = this.#bytes
     const end = this.#wanted()
     this.#bytes = end === this.#length ? NO_BYTES : bytes.subarray(end, this.#length)
+    // A view would keep a large message in memory after its room is given back.
+    if (end > WINDOW_BYTES) this.#bytes = Buffer.from(this.#bytes)
     this.#length -= end
-    if (bytes[0] !== 0) return this.#refuse('unimplemented', 'compressed calls are not taken')
-    if (this.#connection.http2.blockedBytes > UNSENT_BYTES_MAX) {
-      return this.#refuse('resourceExhausted', 'the client does not read its answers')
+    if (bytes[0] !== 0) return this.refuse('unimplemented', 'compressed calls are not taken')
+    if (this.#connection.http2.unsentBytes > UNSENT_BYTES_MAX) {
+      return this.refuse('resourceExhausted', UNREAD)
     }
     try {
       return method.requestDeserialize(bytes.subarray(PREFIX_BYTES, end))
     } catch {
-      return this.#refuse('internal', 'the message is not what the method takes')
+      return this.refuse('internal', 'the message is not what the method takes')
     }
   }
 
@@ -287,10 +304,11 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
       const late: Failure = { status: 'deadlineExceeded', message: 'the time of the call is up' }
       this.#deadline = this.#connection.options.clock.after(ms, () => this.#fail(late))
     }
+    if (method.responseStream && !method.requestStream) this.#connection.polls.add(this)
     method.handle(this)
   }
 
-  #refuse(status: Failure['status'], message: string): undefined {
+  refuse(status: Failure['status'], message: string): undefined {
     this.#connection.options.onRefused(message)
     this.#fail({ status, message })
   }
@@ -326,6 +344,7 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
     if (!this.#isCounted) return
     this.#isCounted = false
     this.#connection.calls--
+    this.#connection.polls.delete(this)
     this.#deadline?.cancel()
     this.#bytes = NO_BYTES
     this.#release()

@@ -13,7 +13,7 @@ export interface Field {
   readonly name: string
   /** One character for each byte. */
   readonly value: string
-  /** False: it has characters that no field may have (RFC 9113, section 8.2.1). */
+  /** False: its name is too long, or it has characters that no field may have (RFC 9113, section 8.2.1). */
   readonly isValid: boolean
 }
 
@@ -33,7 +33,8 @@ const STATIC_TABLE =
       return { name, value, isValid: true }
     })
 
-const NAME = /^:?[\da-z!#$%&'*+.^_`|~-]+$/
+/** Two bytes can repeat a name of the table, and it is checked each time: a long one would buy much work. */
+const NAME = /^:?[\da-z!#$%&'*+.^_`|~-]{1,256}$/
 const VALUE = /^[\t -~\x80-\xff]*$/
 
 /** Reads the blocks of one connection. It must be given all of them in their order, also those of refused streams. */

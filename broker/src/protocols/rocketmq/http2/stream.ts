@@ -59,7 +59,12 @@ export class Http2Stream {
   write(bytes: Buffer): void {
     if (this.#isClosed) return
     this.#wire.blockedBytes += bytes.length
-    if (this.#unsent.push(bytes) === 1) this.flush()
+    const unsent = this.#unsent
+    const last = unsent.at(-1)
+    // Small pieces are joined: each costs more memory than it counts, and `shift` moves all of a long array.
+    if (last !== undefined && last.length + bytes.length <= PAYLOAD_BYTES_MAX) {
+      unsent[unsent.length - 1] = Buffer.concat([last, bytes])
+    } else if (unsent.push(bytes) === 1) this.flush()
   }
 
   /** Ends the answer with this block, behind its data. */
