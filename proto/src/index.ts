@@ -4,6 +4,7 @@
  */
 
 export { type AuditEntry, actorMetadata, type Caller, callerOf } from './audit.ts'
+export { withFieldsMax } from './bounded-fields.ts'
 export { CallLink, HEARTBEATS_LINK, type LinkedCall, STATUS_LINK } from './call-link.ts'
 export {
   CHANGES_LINK,

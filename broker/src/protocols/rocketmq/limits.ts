@@ -16,6 +16,8 @@ export const GROUP_CHARACTERS_MAX = 255
 export const REQUEST_BYTES_AT_ONCE = 32 * 1024 * 1024
 /** Open calls of a gRPC connection: a push consumer has one for each topic, and more wait at the client. */
 export const STREAMS_MAX = 4_096
+/** Fields of one request over gRPC, which is decoded before its sender is known. A message to send has about 20. */
+export const FIELDS_MAX = 65_536
 /** Bytes of answers that wait for a gRPC client's windows; behind them its requests are refused. */
 export const UNSENT_BYTES_MAX = 128 * 1024 * 1024
 

@@ -30,6 +30,9 @@ export class RemotingError extends Error {
 
 export const FLAG = { response: 1, oneWay: 2 } as const
 
+/** A header is parsed before its sender is known, and JSON takes many times its size in memory. Properties have 32 KiB. */
+export const HEADER_BYTES_MAX = 1024 * 1024
+
 const BINARY = 1
 const NO_FIELDS: Fields = {}
 /** Code, language, version, opaque, flag, and the lengths of remark and fields. */
@@ -49,6 +52,7 @@ export function decodeCommand(frame: Buffer): RemotingCommand {
   const form = word >>> 24
   const length = word & 0xff_ffff
   if (4 + length > frame.length) throw new RemotingError('the header is longer than the command')
+  if (length > HEADER_BYTES_MAX) throw new RemotingError(`a header of ${length} bytes`)
   const header = frame.subarray(4, 4 + length)
   const body = frame.subarray(4 + length)
   if (form === BINARY) return decodeBinary(header, body)

@@ -1,9 +1,11 @@
 /** The service of clients of version 5: who calls, which handler, and what went wrong, as a status in the answer. */
+import { withFieldsMax } from '@robust/proto'
 import { Code, MessagingServiceService, type Status } from '@robust/proto/rocketmq'
 import { homeOf } from '../../../security/access.ts'
 import type { Services } from '../call.ts'
 import type { Method, ServerCall } from '../http2/grpc.ts'
 import type { Doors } from '../identity.ts'
+import { FIELDS_MAX } from '../limits.ts'
 import { hostBytes } from '../names.ts'
 import { type GrpcCall, identify, type Origin } from './call.ts'
 import { heartbeat, notifyTermination, telemetry } from './clients.ts'
@@ -41,7 +43,8 @@ type Handlers = {
 export function messagingService(options: GrpcServiceOptions): ReadonlyMap<string, Method> {
   const entries = Object.entries(handlersOf(options)).map(([name, handle]) => {
     const definition = MessagingServiceService[name as Name]
-    return [definition.path, { ...definition, handle } as Method] as const
+    const requestDeserialize = withFieldsMax<unknown>(definition.requestDeserialize, FIELDS_MAX)
+    return [definition.path, { ...definition, requestDeserialize, handle } as Method] as const
   })
   return new Map(entries)
 }

@@ -291,8 +291,9 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
     }
     try {
       return method.requestDeserialize(bytes.subarray(PREFIX_BYTES, end))
-    } catch {
-      return this.refuse('internal', 'the message is not what the method takes')
+    } catch (error) {
+      const why = (error as Error).message
+      return this.refuse('internal', `the message is not what the method takes: ${why}`)
     }
   }
 
