@@ -33,8 +33,8 @@ const BROKER_API = [
   '^broker/src/core/ports/(audit|clock|connections|group-administration|resources|telemetry)\\.ts$',
   // How a socket is read; nothing of what processes say to each other.
   '^proto/src/node-internals/index\\.ts$',
-  // The messages of RocketMQ's clients.
-  '^proto/src/gen/rocketmq\\.ts$',
+  // The messages of RocketMQ's clients, and the bound on their fields.
+  '^proto/src/(gen/rocketmq|bounded-fields)\\.ts$',
   `${NPM}(re2js|ws)/`,
 ]
 
@@ -72,7 +72,7 @@ const everywhere = [
         // An entry of its own, for who may not see the contracts.
         '^proto/src/node-internals/index\\.ts$',
         // The interface of clients of RocketMQ, which is no contract between our processes.
-        '^proto/src/gen/rocketmq\\.ts$',
+        '^proto/src/(gen/rocketmq|bounded-fields)\\.ts$',
       ],
     },
   }),

@@ -4,7 +4,6 @@
  */
 
 export { type AuditEntry, actorMetadata, type Caller, callerOf } from './audit.ts'
-export { withFieldsMax } from './bounded-fields.ts'
 export { CallLink, HEARTBEATS_LINK, type LinkedCall, STATUS_LINK } from './call-link.ts'
 export {
   CHANGES_LINK,

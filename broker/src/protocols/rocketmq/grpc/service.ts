@@ -1,5 +1,5 @@
 /** The service of clients of version 5: who calls, which handler, and what went wrong, as a status in the answer. */
-import { withFieldsMax } from '@robust/proto'
+import { withFieldsMax } from '@robust/proto/bounded-fields'
 import { Code, MessagingServiceService, type Status } from '@robust/proto/rocketmq'
 import { homeOf } from '../../../security/access.ts'
 import type { Services } from '../call.ts'
