@@ -21,6 +21,9 @@ export const COMMIT_OPERATIONS_MAX = 10_000
 /** Bytes in one commit, well below every adapter's limit. */
 export const COMMIT_BYTES_MAX = 8 * 1024 * 1024
 
+/** A record counts in a commit with this many bytes beside its key, value and headers. */
+export const RECORD_OVERHEAD_BYTES = 64
+
 /**
  * The changes of one group of consumers in one commit: with everything that is staged before them, they stay below
  * every adapter's limit. Beyond that storage refuses the whole commit, and the shard has to be loaded again.

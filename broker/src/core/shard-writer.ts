@@ -23,8 +23,14 @@ import {
   setLeaderEpoch,
 } from '@robust/storage-adapters'
 import { BrokerError } from './errors.ts'
-import { COMMIT_BYTES_MAX, COMMIT_OPERATIONS_MAX, TRIMMED_AT_ONCE_MAX } from './limits.ts'
+import {
+  COMMIT_BYTES_MAX,
+  COMMIT_OPERATIONS_MAX,
+  RECORD_OVERHEAD_BYTES,
+  TRIMMED_AT_ONCE_MAX,
+} from './limits.ts'
 import type { Clock } from './ports/clock.ts'
+import { recordBytes } from './queues/headers.ts'
 import { shortEpoch } from './short-epoch.ts'
 import { Sweeper } from './sweeper.ts'
 
@@ -164,7 +170,7 @@ export class ShardWriter {
 
   /** Stages a record; returns its offset. */
   append(log: string, record: NewRecord): number {
-    const staged = this.#stage((record.value?.length ?? 0) + 128)
+    const staged = this.#stage(recordBytes(record) + RECORD_OVERHEAD_BYTES)
     const offset = this.endOf(log)
     this.#ends.set(log, offset + 1)
     const batches = appendsOf(staged, log)

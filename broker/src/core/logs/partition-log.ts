@@ -21,7 +21,9 @@ import {
   type StorageAdapter,
   setAppendTime,
 } from '@robust/storage-adapters'
+import { COMMIT_BYTES_MAX, RECORD_OVERHEAD_BYTES } from '../limits.ts'
 import type { Clock } from '../ports/clock.ts'
+import { recordBytes } from '../queues/headers.ts'
 import { Repeats } from '../queues/repeats.ts'
 import type { Stamp } from '../queues/stamps.ts'
 import { cameByAddress } from '../record.ts'
@@ -184,6 +186,7 @@ export class PartitionLog {
   #producersStored = false
   #isStopped = false
   readonly #pending: NewRecord[] = []
+  #pendingBytes = 0
   readonly #pendingDone: ((outcome: CommitOutcome) => void)[] = []
   readonly #onGrowth = new Set<() => void>()
   /** Since the last measurement. */
@@ -463,6 +466,10 @@ export class PartitionLog {
     // The fan-out tells or leaves a whole batch by its first record.
     const first = this.#pending[0]
     if (first !== undefined && cameByAddress(first) !== cameByAddress(record)) this.stagePending()
+    // The writer cannot split a batch, and a commit that storage refuses costs the shard.
+    const bytes = recordBytes(record) + RECORD_OVERHEAD_BYTES
+    if (this.#pendingBytes + bytes > COMMIT_BYTES_MAX) this.stagePending()
+    this.#pendingBytes += bytes
     if (token !== '') this.#tokens.notePending(token)
     if (stamp !== undefined) {
       this.#repeats.add(stamp)
@@ -498,10 +505,12 @@ export class PartitionLog {
     this.stagePending()
     this.verifications.end(marker.producerId)
     const verdict = this.producers.takes(marker)
+    const { writer, clock } = this.#options
     const outcome = await new Promise<CommitOutcome>((done) => {
       if (verdict === 'new') {
-        this.#stage(encodeMarker(marker, this.#options.clock.wallMs()), [done], [])
-      } else this.#options.writer.onCommit(done)
+        // The next owner would show aborted records if it found the marker without their note.
+        writer.batch(() => this.#stage(encodeMarker(marker, clock.wallMs()), [done], []))
+      } else writer.onCommit(done)
     })
     return verdict !== 'fenced' && outcome === 'committed'
   }
@@ -518,14 +527,18 @@ export class PartitionLog {
     // Emptied, not replaced: an array that has grown old would keep whole requests alive until V8 goes through the whole heap.
     const records = this.#pending.splice(0)
     const done = this.#pendingDone.splice(0)
+    this.#pendingBytes = 0
     const batch = encodeRecordBatch(records, { baseOffset: 0, leaderEpoch: 0 })
     this.#appendTime(batch)
-    this.#stage(batch, done, records)
+    if (this.#isStamped) {
+      this.#isStamped = false
+      const { writer, clock } = this.#options
+      writer.batch(() => {
+        this.#stage(batch, done, records)
+        writer.put(stampsKey(this.name), encodeJson(this.#repeats.checkpoint(clock.nowMs())))
+      })
+    } else this.#stage(batch, done, records)
     this.#tokens.staged()
-    if (!this.#isStamped) return
-    this.#isStamped = false
-    const { writer, clock } = this.#options
-    writer.put(stampsKey(this.name), encodeJson(this.#repeats.checkpoint(clock.nowMs())))
   }
 
   /** The batch gets the time of now, ms, where the log wants it so; undefined: it keeps its own. */
@@ -588,10 +601,12 @@ export class PartitionLog {
     const open = this.#open
     if (open === undefined) return
     this.#open = undefined
-    this.#storeSegment(open)
     const keys = this.#keys?.build()
-    if (keys !== undefined) writer.put(keyFilterKey(this.name, open.base), keys)
-    this.#checkpoint()
+    writer.batch(() => {
+      this.#storeSegment(open)
+      if (keys !== undefined) writer.put(keyFilterKey(this.name, open.base), keys)
+      this.#checkpoint()
+    })
   }
 
   /** The next owner learns of producers and tokens from this, and from the batches behind it. */
@@ -697,20 +712,23 @@ export class PartitionLog {
     if (before <= this.#startOffset) return
     this.#startOffset = before
     this.#generation++
-    // The next owner cannot replay what goes of the open segment: without its marker a transaction would stay open.
-    if (this.#open !== undefined && this.#open.base < before) this.#checkpoint()
-    writer.trim(this.name, before)
-    for (const { base } of this.segments.trim(before)) {
-      writer.delete(segmentKey(this.name, base))
-      writer.delete(keyFilterKey(this.name, base))
-      if (this.#open?.base === base) this.#open = undefined
-    }
+    writer.batch(() => {
+      // The next owner cannot replay what goes of the open segment: without its marker a transaction would stay open.
+      if (this.#open !== undefined && this.#open.base < before) this.#checkpoint()
+      writer.trim(this.name, before)
+      for (const { base } of this.segments.trim(before)) {
+        writer.delete(segmentKey(this.name, base))
+        writer.delete(keyFilterKey(this.name, base))
+        if (this.#open?.base === base) this.#open = undefined
+      }
+      const { length } = this.#epochs.starts
+      this.#epochs.trim(before)
+      if (this.#epochs.starts.length < length) this.#storeEpochs()
+      this.storeState()
+    })
+    // These may be too many for one commit, and do no harm if they stay.
     this.forgetAborted(before)
-    const { length } = this.#epochs.starts
-    this.#epochs.trim(before)
-    if (this.#epochs.starts.length < length) this.#storeEpochs()
     tail.clear()
-    this.storeState()
   }
 
   /** Forgets aborted transactions whose markers lie before the offset. Their records must be gone. */
@@ -751,12 +769,15 @@ export class PartitionLog {
 
   /** Neighbouring closed segments are one from now on. */
   merge(group: readonly Segment[], merged: Segment): void {
-    for (const { base } of group) {
-      this.#options.writer.delete(keyFilterKey(this.name, base))
-      if (base !== merged.base) this.#options.writer.delete(segmentKey(this.name, base))
-    }
-    this.segments.merge(group, merged)
-    this.#storeSegment(merged)
+    const { writer } = this.#options
+    writer.batch(() => {
+      for (const { base } of group) {
+        writer.delete(keyFilterKey(this.name, base))
+        if (base !== merged.base) writer.delete(segmentKey(this.name, base))
+      }
+      this.segments.merge(group, merged)
+      this.#storeSegment(merged)
+    })
   }
 
   storeState(): void {
