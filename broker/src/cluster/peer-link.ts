@@ -93,6 +93,11 @@ export class PeerLink {
     return this.#closed
   }
 
+  /** Items wait until the stream has drained. */
+  get full(): boolean {
+    return this.#full
+  }
+
   /** Whether items that may be dropped should be. */
   get crowded(): boolean {
     return this.#queue.length >= QUEUE_ITEMS_MAX || this.#liveBytes >= LIVE_BYTES_MAX

@@ -255,6 +255,10 @@ export class PeerMesh implements Peers {
     return this.#linkOf(node)?.number
   }
 
+  isCongested(node: string): boolean {
+    return this.#linkOf(node)?.full === true
+  }
+
   pushQueued(push: QueuePush): void {
     this.#linkOf(push.to.node)?.send({ $case: 'queuePush', value: toWirePush(push) })
   }

@@ -23,6 +23,8 @@ export interface OwnedShard {
   list(prefix: string): Promise<readonly KeyValue[]>
   /** Stages the value; undefined: the key goes. */
   put(key: string, value: Uint8Array | undefined): void
+  /** Whatever `change` stages on the shard is in one commit. It must not wait for anything. */
+  batch(change: () => void): void
   /** Resolves when everything staged so far is durable. False: the shard is lost, the outcome unknown. */
   committed(): Promise<boolean>
 }
@@ -106,6 +108,12 @@ export class ShardServices {
     return this.#byOwner().get(node)
   }
 
+  /** Answers to this broker wait in memory. */
+  isCongested(node: string): boolean {
+    const { directory, peers } = this.#options
+    return node !== directory.self && peers.isCongested(node)
+  }
+
   #byOwner(): ReadonlyMap<string, number> {
     const { directory } = this.#options
     const found = new Map<string, number>()
@@ -141,6 +149,7 @@ export class ShardServices {
         if (value === undefined) writer.delete(`${prefix}${key}`)
         else writer.put(`${prefix}${key}`, value)
       },
+      batch: (change) => writer.batch(change),
       committed: () =>
         new Promise((resolve) => writer.onCommit((outcome) => resolve(outcome === 'committed'))),
     }

@@ -468,6 +468,7 @@ export class CoreCluster {
         if (this.delaysRequests) await this.#arrival(to, self)
         return isLinked() ? reply : undefined
       },
+      isCongested: () => false,
       streamOf: (to) => (this.#linked(self, to) ? this.#streams : undefined),
       pushQueued: ({ to, messages }) => {
         if (!this.#linked(self, to.node)) return

@@ -42,7 +42,7 @@ function method(handle: (call: Call) => void, requestStream = false): Method<Buf
   return { requestStream, responseStream: false, handle, ...codec }
 }
 
-export function connected(hello: Buffer = HELLO) {
+export function connected(hello: Buffer = HELLO, isOutOfMemory = () => false) {
   const clock = new VirtualClock()
   const held: Call[] = []
   const heard: Buffer[] = []
@@ -67,7 +67,14 @@ export function connected(hello: Buffer = HELLO) {
     ['/chat', method(chat, true)],
   ])
   const onError = (error: unknown) => errors.push(error)
-  const grpc = new GrpcConnection({ socket, clock, methods, onError, onRefused() {} })
+  const grpc = new GrpcConnection({
+    socket,
+    clock,
+    methods,
+    isOutOfMemory,
+    onError,
+    onRefused() {},
+  })
   socket.receive(hello)
   /** Resolves with the frames that have come since, in words, without those that begin a connection. */
   const send = async (...chunks: Buffer[]): Promise<string[]> => {

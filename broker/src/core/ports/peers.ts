@@ -58,6 +58,8 @@ export interface Peers {
   ): Promise<ShardReply | undefined>
   /** Which stream to the broker there is now: another one each time that it is made; undefined: none. */
   streamOf(node: string): number | undefined
+  /** The stream to the broker is full: whatever is sent now waits in memory. */
+  isCongested(node: string): boolean
   /** Messages of a queue to the broker that has the consumer's connection; dropped when there is no stream. */
   pushQueued(push: QueuePush): void
   acknowledge(node: string, to: SessionAddress, offsets: readonly number[]): void

@@ -12,7 +12,9 @@ import type { Fields, RemotingCommand } from './codec/remoting-command.ts'
 import { RocketMqError } from './errors.ts'
 import type { Filters } from './filters.ts'
 import type { KnownGroups } from './group-settings.ts'
+import { JSON_BYTES_MAX } from './limits.ts'
 import type { Members } from './members.ts'
+import type { Asker, Pacer } from './pacer.ts'
 import type { ShardCalls } from './shards/calls.ts'
 import type { Halves } from './shards/halves.ts'
 import type { Partitions } from './shards/partitions.ts'
@@ -27,6 +29,8 @@ export interface Counts {
 }
 
 export interface Services {
+  /** Id of this broker. */
+  readonly self: string
   readonly tracing?: Tracing | undefined
   readonly clock: Clock
   readonly topics: TopicLogs
@@ -35,6 +39,7 @@ export interface Services {
   readonly members: Members
   readonly shards: ShardServices
   readonly calls: ShardCalls
+  readonly pacer: Pacer
   readonly partitions: Partitions
   readonly clients: ClientTable
   readonly groups: KnownGroups
@@ -96,8 +101,10 @@ export interface Call {
   }
   /** Address at which the client reached this broker, as messages carry it. */
   readonly host: Buffer
-  /** Aborted when the client has gone. */
+  /** Aborted when the client has gone, or does not read its answers. */
   readonly gone: AbortSignal
+  /** The request takes this many bytes more than it has, until it is answered. */
+  readonly charge: (bytes: number) => void
   /** For a handler that returns nothing since its answer comes later, without a promise. */
   readonly reply: (answer: Answer) => void
   readonly fail: (error: unknown) => void
@@ -122,6 +129,9 @@ export function numberField(call: Pick<Call, 'command'>, name: string, otherwise
 
 /** Throws RocketMqError invalidParameter. */
 export function jsonBody<T extends object>({ command: { body } }: Pick<Call, 'command'>): T {
+  if (body.length > JSON_BYTES_MAX) {
+    throw new RocketMqError('invalidParameter', `the body has more than ${JSON_BYTES_MAX} bytes`)
+  }
   try {
     const read: unknown = JSON.parse(body.toString())
     if (typeof read === 'object' && read !== null) return read as T
@@ -167,6 +177,13 @@ export interface Attributed extends Pick<Call, 'services'> {
 
 export function actorOf({ caller, remote }: Attributed): Actor {
   return { by: caller?.user ?? 'anonymous', from: `rocketmq ${remote.address}` }
+}
+
+export function askerOf(
+  { self }: Services,
+  { address, port }: Pick<Call['remote'], 'address' | 'port'>,
+): Asker {
+  return { node: self, remote: `${address}:${port}` }
 }
 
 /** The shard of the group's offsets. */

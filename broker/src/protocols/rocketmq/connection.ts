@@ -20,7 +20,13 @@ import {
   RemotingError,
 } from './codec/remoting-command.ts'
 import { ClientIdentity, type Doors } from './identity.ts'
-import { COMMAND_BYTES_MAX, REQUEST_BYTES_AT_ONCE } from './limits.ts'
+import {
+  COMMAND_BYTES_MAX,
+  REQUEST_BYTES_AT_ONCE,
+  REQUEST_OVERHEAD_BYTES,
+  TURN_BYTES,
+  UNSENT_BYTES_MAX,
+} from './limits.ts'
 import { encodePosition, hostBytes, messageIdOf } from './names.ts'
 import { REQUEST, RESPONSE } from './packets.ts'
 import { errorAnswer, handle } from './session.ts'
@@ -53,6 +59,9 @@ const PRODUCING: readonly number[] = [
   REQUEST.recallMessage,
   REQUEST.endTransaction,
 ]
+/** These wait for a commit only, and a signal for each would cost as much as the rest of their work. */
+const BRIEF: readonly number[] = [...PRODUCING, REQUEST.ackMessage, REQUEST.updateConsumerOffset]
+const NEVER = new AbortController().signal
 /** Between two looks whether a client that was sent away may stay, ms. */
 const REFUSED_MS = 1_000
 const NO_BYTES = Buffer.alloc(0)
@@ -64,12 +73,15 @@ export class RocketMqConnection implements Channel {
   readonly #options: RocketMqConnectionOptions
   readonly #frames = new Frames(COMMAND_BYTES_MAX)
   readonly #outbox: Outbox
-  /** Bytes of the requests that wait now. */
-  #gone = new AbortController()
+  /** One for each request that may wait long: a shared signal walks through all its listeners to add one. */
+  readonly #polls = new Set<AbortController>()
   readonly #connectedAtMs: number
   readonly #remote: Call['remote']
   readonly #host: Buffer
+  /** Bytes of the requests that wait now. */
   #waitingBytes = 0
+  /** Bytes of the requests since the connection last let others go first. */
+  #turnBytes = 0
   #waiting = 0
   #isPaused = false
   #isEnding = false
@@ -98,7 +110,7 @@ export class RocketMqConnection implements Channel {
     this.#outbox = new Outbox(stream)
     stream.once('close', () => {
       this.#isClosed = true
-      this.#gone.abort()
+      this.#endPolls()
       this.#outbox.close()
       this.identity.leave()
       options.onClose()
@@ -157,8 +169,7 @@ export class RocketMqConnection implements Channel {
     if (this.#isRefused) return
     this.#isRefused = true
     this.#askedMs = this.#options.clock.nowMs()
-    this.#gone.abort()
-    this.#gone = new AbortController()
+    this.#endPolls()
     this.#options.onRefused(true)
   }
 
@@ -192,7 +203,7 @@ export class RocketMqConnection implements Channel {
   /** Takes no more requests, and ends when all are answered. Clients that wait for a message are told that there is none. */
   end(): void {
     this.#isEnding = true
-    this.#gone.abort()
+    this.#endPolls()
     this.#options.peer.stream.pause()
     if (this.#waiting === 0) this.#close()
   }
@@ -238,6 +249,11 @@ export class RocketMqConnection implements Channel {
     this.#send({ code, opaque, flag, version: VERSION, remark: '', fields, body, isBinary: false })
   }
 
+  #endPolls(): void {
+    for (const poll of this.#polls) poll.abort()
+    this.#polls.clear()
+  }
+
   #take(chunk: Buffer): void {
     if (this.#isEnding) return
     try {
@@ -252,8 +268,9 @@ export class RocketMqConnection implements Channel {
     this.#holdBack()
   }
 
-  #begin(command: RemotingCommand, bytes: number): void {
+  #begin(command: RemotingCommand, frameBytes: number): void {
     if (command.flag & FLAG.response) {
+      this.#turnBytes += frameBytes + REQUEST_OVERHEAD_BYTES
       this.#asked.get(command.opaque)?.(command)
       this.#asked.delete(command.opaque)
       return
@@ -261,13 +278,22 @@ export class RocketMqConnection implements Channel {
     const { log } = this.#options
     this.#requests++
     this.#waiting++
-    this.#waitingBytes += bytes
+    let bytes = 0
+    const charge = (more: number): void => {
+      bytes += more
+      this.#waitingBytes += more
+      this.#turnBytes += more
+    }
+    charge(frameBytes + REQUEST_OVERHEAD_BYTES)
+    const poll = BRIEF.includes(command.code) ? undefined : new AbortController()
+    if (poll !== undefined) this.#polls.add(poll)
     let isAnswered = false
     const reply = (answer: Answer): void => {
       if (isAnswered) return
       isAnswered = true
       this.#waiting--
       this.#waitingBytes -= bytes
+      if (poll !== undefined) this.#polls.delete(poll)
       if (!(command.flag & FLAG.oneWay)) this.#answer(command, answer)
       if (this.#isEnding && this.#waiting === 0) this.#close()
     }
@@ -280,7 +306,8 @@ export class RocketMqConnection implements Channel {
       channel: this,
       remote: this.#remote,
       host: this.#host,
-      gone: this.#gone.signal,
+      gone: poll?.signal ?? NEVER,
+      charge,
       reply,
       fail: (error: unknown) => reply(errorAnswer(error, onFault)),
     }
@@ -312,6 +339,7 @@ export class RocketMqConnection implements Channel {
   #send(command: RemotingCommand): void {
     const frame = encodeCommand(command)
     this.#outbox.slice(frame, 0, frame.length)
+    if (this.#outbox.pendingBytes > UNSENT_BYTES_MAX) this.#endPolls()
   }
 
   /** When the client has what it was sent. */
@@ -322,10 +350,12 @@ export class RocketMqConnection implements Channel {
   }
 
   #holdBack(): void {
-    if (this.#isPaused || !this.#isLate()) return
+    // Node reads up to 2 MiB of one socket in a turn, which may be 80,000 requests.
+    if (this.#isPaused || (this.#turnBytes < TURN_BYTES && !this.#isLate())) return
     this.#isPaused = true
+    this.#turnBytes = 0
     this.#options.peer.stream.pause()
-    this.#lookAgain()
+    this.#options.clock.defer(() => this.#lookAgain())
   }
 
   #isLate(): boolean {
@@ -334,14 +364,12 @@ export class RocketMqConnection implements Channel {
   }
 
   #lookAgain(): void {
-    this.#options.clock.after(SLOW_MS, () => {
-      if (this.#isClosed) return
-      if (this.#isLate()) {
-        this.#lookAgain()
-        return
-      }
-      this.#isPaused = false
-      this.#options.peer.stream.resume()
-    })
+    if (this.#isClosed) return
+    if (this.#isLate()) {
+      this.#options.clock.after(SLOW_MS, () => this.#lookAgain())
+      return
+    }
+    this.#isPaused = false
+    this.#options.peer.stream.resume()
   }
 }

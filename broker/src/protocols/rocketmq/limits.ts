@@ -14,11 +14,27 @@ export const GROUP_CHARACTERS_MAX = 255
 
 /** Bytes of requests of a connection that are not answered yet; behind them the socket is not read. */
 export const REQUEST_BYTES_AT_ONCE = 32 * 1024 * 1024
+/** A request counts with this many bytes more than it has: a small one takes about so much memory while it waits. */
+export const REQUEST_OVERHEAD_BYTES = 1024
+/** After so many bytes of requests or answers of one connection, other clients have their turn. */
+export const TURN_BYTES = 1024 * 1024
+/** Reads of one connection at one owner that are under way; pops among them share a commit. */
+export const PACED_AT_ONCE = 16
+/** A body in JSON takes many times its size in memory. A heartbeat with 10,000 subscriptions has half of this. */
+export const JSON_BYTES_MAX = 4 * 1024 * 1024
+/** Messages that one request acknowledges: each is a call to an owner. */
+export const ACKNOWLEDGED_MAX = 4_096
+/** Queues that one request locks or unlocks: a consumer renews all of its locks at once. */
+export const LOCKED_MAX = 16_384
+/** Messages of a batch and their properties together. A full batch of Java's shortest messages has fewer. */
+export const BATCH_ENTRIES_MAX = 160_000
+/** From the first bytes of a gRPC connection, or of a request, to their last. Clients give up after seconds. */
+export const ARRIVAL_MS = 60_000
 /** Open calls of a gRPC connection: a push consumer has one for each topic, and more wait at the client. */
 export const STREAMS_MAX = 4_096
 /** Fields of one request over gRPC, which is decoded before its sender is known. A message to send has about 20. */
 export const FIELDS_MAX = 65_536
-/** Bytes of answers that wait for a gRPC client's windows; behind them its requests are refused. */
+/** Bytes of answers that wait for a client; behind them its polls end, and its calls over gRPC are refused. */
 export const UNSENT_BYTES_MAX = 128 * 1024 * 1024
 
 /** Queues that clients assume of a topic that nobody made. */

@@ -21,6 +21,7 @@ export interface Received extends Popped {
 export interface Wanted
   extends Pick<
     PopAsked,
+    | 'asker'
     | 'group'
     | 'messagesMax'
     | 'lockMs'

@@ -293,7 +293,8 @@ export class RocketMqServer implements ProtocolServer {
     })
     const onError = (error: unknown) =>
       error instanceof Http2Error ? warn(error.message) : onFault(error)
-    return new GrpcConnection({ socket, clock, methods, onError, onRefused: warn })
+    const isOutOfMemory = () => doors.admission.isOutOfMemory
+    return new GrpcConnection({ socket, clock, methods, isOutOfMemory, onError, onRefused: warn })
   }
 
   #enterGrpc(stream: Peer['stream'], tenant: string): string | undefined {

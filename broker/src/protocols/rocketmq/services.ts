@@ -12,6 +12,7 @@ import { KnownGroups } from './group-settings.ts'
 import { propertyIn, toContent, withProperties } from './mapping.ts'
 import { Members, type MembersOptions } from './members.ts'
 import { UNDECIDED_TOPIC } from './names.ts'
+import { Pacer } from './pacer.ts'
 import { PROPERTY } from './packets.ts'
 import { ShardCalls } from './shards/calls.ts'
 import { Groups } from './shards/groups.ts'
@@ -49,7 +50,8 @@ export function servicesOf(
 ): Services {
   const { clock, topics, shards, compileSelector, keepLater, forget, newShares } = options
   const filters = new Filters(compileSelector)
-  const partitions = new Partitions({ topics, clock, filters })
+  const pacer = new Pacer({ clock, isCongested: (node) => shards.isCongested(node) })
+  const partitions = new Partitions({ topics, clock, filters, pacer })
   const clients = new ClientTable(options)
   const allOwned = () => shards.allOwned()
   const halves = new Halves({
@@ -64,6 +66,7 @@ export function servicesOf(
     topics,
     clock,
     filters,
+    pacer,
     newShares,
     isAlive: (keeper) => clients.isAlive(keeper),
     ...groupsOf(() => services),
@@ -80,6 +83,8 @@ export function servicesOf(
     ...new LitePops({ topics, clock, pops }),
   }
   const services: Services = {
+    self: options.self,
+    pacer,
     tracing: options.tracing,
     clock,
     topics,

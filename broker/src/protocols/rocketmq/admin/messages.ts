@@ -1,6 +1,6 @@
 /** Messages by their id, or by a key: segments of the logs know which keys they do not have. */
 import type { Topic } from '../../../core/topics/topic-logs.ts'
-import { type Answer, authorize, type Call, numberField, textField } from '../call.ts'
+import { type Answer, askerOf, authorize, type Call, numberField, textField } from '../call.ts'
 import { readStored, storedBytes, type Wide } from '../codec/stored-message.ts'
 import { RocketMqError } from '../errors.ts'
 import { knownTopic } from '../handlers/topics.ts'
@@ -18,6 +18,7 @@ export async function queryMessage(call: Call): Promise<Answer> {
   const { calls, topics } = call.services
   const isUnique = call.command.fields['_UNIQUE_KEY_QUERY'] === 'true'
   const asked = {
+    asker: askerOf(call.services, call.remote),
     topic: topic.id,
     property: isUnique ? PROPERTY.uniqueKey : PROPERTY.keys,
     value: textField(call, 'key'),
@@ -60,6 +61,7 @@ export async function messageAt(call: Call, wide: Wide): Promise<Buffer> {
     partition < topic.partitions
   for (const topic of (named ? [named] : topics.all()).filter(isMeant)) {
     const asked = {
+      asker: askerOf(call.services, call.remote),
       topic: topic.id,
       partition,
       offset,
@@ -68,7 +70,9 @@ export async function messageAt(call: Call, wide: Wide): Promise<Buffer> {
       filter: undefined,
       host: call.host.toString('hex'),
     }
-    const told = await calls.ask(topics.shardOf(topic, partition), ['pull', asked])
+    const told = await calls.ask(topics.shardOf(topic, partition), ['pull', asked], {
+      signal: call.gone,
+    })
     if (told.outcome !== 'found' || told.bytes === undefined) continue
     // A read passes over the markers of transactions, before the message and behind it.
     if (readStored(told.bytes)[0]?.queueOffset !== offset) continue

@@ -14,8 +14,10 @@ import {
   type ReceiveMessageResponse,
   type Resource,
 } from '@robust/proto/rocketmq'
+import { askerOf } from '../call.ts'
 import { type Filter, filterOf } from '../filters.ts'
 import type { ServerCall } from '../http2/grpc.ts'
+import { ACKNOWLEDGED_MAX } from '../limits.ts'
 import { EXPRESSION } from '../packets.ts'
 import { receive, receiveLite, stillWanted } from '../receive.ts'
 import { liteGroupOf } from '../shards/lite-groups.ts'
@@ -50,6 +52,7 @@ export async function receiveMessage(call: GrpcCall, stream: Stream): Promise<vo
   const { attemptId = '' } = request
   const lease = ATTEMPT.test(attemptId) ? attemptId : services.newLease()
   const wanted = {
+    asker: askerOf(call.services, call.remote),
     topic,
     group,
     partition: undefined,
@@ -130,6 +133,9 @@ export async function ackMessage(
 ): Promise<AckMessageResponse> {
   const group = nameOf(resource, Code.ILLEGAL_CONSUMER_GROUP)
   authorize(call, 'read', nameOf(topic, Code.ILLEGAL_TOPIC))
+  if (entries.length > ACKNOWLEDGED_MAX) {
+    throw new GrpcError(Code.BAD_REQUEST, `a request has at most ${ACKNOWLEDGED_MAX} entries`)
+  }
   const settled = await Promise.all(
     entries.map(async ({ messageId, receiptHandle }) => {
       const status = await settle(call, group, [receiptHandle, 'accept']).then(

@@ -1,5 +1,6 @@
 // Calls of clients of version 5 over real logs in virtual time, without the library that carries them.
 
+import { gzipSync } from 'node:zlib'
 import {
   Code,
   Encoding,
@@ -8,11 +9,12 @@ import {
   type ReceiveMessageRequest,
   type ReceiveMessageResponse,
 } from '@robust/proto/rocketmq'
-import { beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { recordOf } from '../../../testing/log-fixtures.ts'
 import { RocketMqBench } from '../../../testing/rocketmq-fixtures.ts'
 import { joinProperties, readStored } from '../codec/stored-message.ts'
 import type { ServerCall } from '../http2/grpc.ts'
+import { ACKNOWLEDGED_MAX, BODY_BYTES_MAX } from '../limits.ts'
 import { REQUEST, RESPONSE } from '../packets.ts'
 import type { GrpcCall } from './call.ts'
 import {
@@ -203,4 +205,29 @@ test('a dead letter names the topic and the id by which tools send it again', as
   const properties = Buffer.from(readStored(body)[0]?.properties ?? []).toString()
   expect(properties).toContain(joinProperties([['RETRY_TOPIC', 'orders']]))
   expect(properties).toContain(joinProperties([['ORIGIN_MESSAGE_ID', 'id-bad']]))
+})
+
+test('the compressed bodies of one request grow to the size of one body at most', async () => {
+  const body = gzipSync(Buffer.alloc(BODY_BYTES_MAX / 4))
+  const messages = Array(6).fill({ ...message('a', { bodyEncoding: Encoding.GZIP }), body })
+  const { entries } = await done(sendMessage(call, { messages }))
+  const codes = [...Array(4).fill(Code.OK), ...Array(2).fill(Code.MESSAGE_CORRUPTED)]
+  expect(entries.map(({ status }) => status?.code)).toEqual(codes)
+})
+
+test('compressed sends, receives and pulls are paced by their connection', async () => {
+  const run = vi.spyOn(bench.services.pacer, 'run')
+  const messages = [{ ...message('a', { bodyEncoding: Encoding.GZIP }), body: gzipSync('a') }]
+  await done(sendMessage(call, { messages }))
+  await received()
+  const request = { messageQueue: { topic: orders, id: 0 }, offset: 0, batchSize: 1 }
+  await done(pullMessage(call, { request, write: () => undefined } as never))
+  const askers = run.mock.calls.map(([asker]) => asker)
+  expect(askers).toEqual(Array(3).fill({ node: 'b1', remote: '127.0.0.1:1' }))
+})
+
+test('an acknowledgement of too many messages is refused', async () => {
+  const entries = Array(ACKNOWLEDGED_MAX + 1).fill({ messageId: '', receiptHandle: '' })
+  const refused = ackMessage(call, { group, topic: orders, entries })
+  await expect(refused).rejects.toMatchObject({ code: Code.BAD_REQUEST })
 })

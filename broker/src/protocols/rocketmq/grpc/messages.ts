@@ -28,8 +28,21 @@ const INTERNAL: ReadonlySet<string> = new Set([
   ...['CLUSTER', 'MSG_REGION', 'TRACE_ON', '__transactionId__', 'MIN_OFFSET', 'MAX_OFFSET'],
 ])
 
+/** Bytes that the compressed bodies of one request may still grow to. */
+export interface InflationBudget {
+  bytes: number
+}
+
+export function isCompressed({ systemProperties }: Message): boolean {
+  return systemProperties?.bodyEncoding === Encoding.GZIP
+}
+
 /** Throws GrpcError: what is wrong with it. */
-export function contentOf({ remote, services }: GrpcCall, message: Message): MessageContent {
+export function contentOf(
+  { remote, services }: GrpcCall,
+  message: Message,
+  budget: InflationBudget,
+): MessageContent {
   const { systemProperties: system, userProperties } = message
   if (system === undefined || system.messageId === '') {
     throw new GrpcError(Code.ILLEGAL_MESSAGE_ID, 'a message needs an id')
@@ -68,7 +81,7 @@ export function contentOf({ remote, services }: GrpcCall, message: Message): Mes
     bornHost: hostBytes(remote.address, remote.port),
     reconsumeTimes: 0,
     properties,
-    body: bodyOf(message),
+    body: bodyOf(message, budget),
   }
 }
 
@@ -87,17 +100,23 @@ function userPropertiesOf(given: Readonly<Record<string, string>>): readonly [st
   return entries
 }
 
-function bodyOf({ body, systemProperties }: Message): Buffer {
+function bodyOf(message: Message, budget: InflationBudget): Buffer {
+  const { body } = message
   const given = Buffer.from(body.buffer, body.byteOffset, body.byteLength)
   if (given.length === 0) throw new GrpcError(Code.MESSAGE_BODY_EMPTY, 'the message has no body')
   const tooLarge = `a body has at most ${BODY_BYTES_MAX} bytes`
   if (given.length > BODY_BYTES_MAX) throw new GrpcError(Code.MESSAGE_BODY_TOO_LARGE, tooLarge)
-  if (systemProperties?.bodyEncoding !== Encoding.GZIP) return given
+  if (!isCompressed(message)) return given
   try {
     // Clients call zlib's own form GZIP, too.
-    return unzipSync(given, { maxOutputLength: BODY_BYTES_MAX })
+    const whole = unzipSync(given, { maxOutputLength: budget.bytes })
+    budget.bytes -= whole.length
+    return whole
   } catch {
-    throw new GrpcError(Code.MESSAGE_CORRUPTED, 'the body is not compressed as it says')
+    // The fault may have been in its last bytes.
+    budget.bytes = 0
+    const why = `a body is not compressed as it says, or those of the request grow beyond ${BODY_BYTES_MAX} bytes`
+    throw new GrpcError(Code.MESSAGE_CORRUPTED, why)
   }
 }
 

@@ -16,7 +16,7 @@ import {
   type UpdateOffsetResponse,
 } from '@robust/proto/rocketmq'
 import type { Topic } from '../../../core/topics/topic-logs.ts'
-import { authorizeGroup, shardOfGroup } from '../call.ts'
+import { askerOf, authorizeGroup, shardOfGroup } from '../call.ts'
 import { readStored } from '../codec/stored-message.ts'
 import { filterOf } from '../filters.ts'
 import type { ServerCall } from '../http2/grpc.ts'
@@ -54,6 +54,7 @@ export async function pullMessage(call: GrpcCall, stream: Stream): Promise<void>
   const { type, expression = '' } = request.filterExpression ?? {}
   const expressionType = type === FilterType.SQL ? EXPRESSION.sql : EXPRESSION.tag
   const asked = {
+    asker: askerOf(call.services, call.remote),
     topic: topic.id,
     partition,
     offset: request.offset,

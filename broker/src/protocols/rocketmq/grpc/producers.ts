@@ -12,13 +12,15 @@ import {
   TransactionResolution,
 } from '@robust/proto/rocketmq'
 import type { Topic } from '../../../core/topics/topic-logs.ts'
+import { askerOf } from '../call.ts'
+import { BODY_BYTES_MAX } from '../limits.ts'
 import { type Published, publish } from '../publish.ts'
 import { recall } from '../recalls.ts'
 import { queueFor } from '../topic-types.ts'
 import { decide } from '../transactions.ts'
 import { authorize, type GrpcCall, nameOf } from './call.ts'
 import { GrpcError, OK, statusOf } from './errors.ts'
-import { contentOf } from './messages.ts'
+import { contentOf, type InflationBudget, isCompressed } from './messages.ts'
 import { knownTopic } from './routes.ts'
 
 export async function sendMessage(
@@ -31,8 +33,12 @@ export async function sendMessage(
   const topic = await knownTopic(call, first.topic)
   const isOne = messages.every((each) => each.topic?.name === first.topic?.name)
   if (!isOne) throw new GrpcError(Code.MESSAGE_CORRUPTED, 'the messages are of several topics')
-  const sent = messages.map((message) => sendOne(call, topic, message))
-  const entries = await Promise.all(sent)
+  const { services, remote } = call
+  const budget = { bytes: BODY_BYTES_MAX }
+  const send = () => Promise.all(messages.map((each) => sendOne(call, each, { topic, budget })))
+  const entries = await (messages.some(isCompressed)
+    ? services.pacer.run(askerOf(services, remote), send, () => BODY_BYTES_MAX - budget.bytes)
+    : send())
   const failed = entries.filter(({ status }) => status?.code !== Code.OK)
   const [only] = failed
   const isMixed = failed.length > 0 && failed.length < entries.length
@@ -40,10 +46,14 @@ export async function sendMessage(
   return { status: isMixed ? mixed : (only?.status ?? OK), entries }
 }
 
-async function sendOne(call: GrpcCall, topic: Topic, message: Message): Promise<SendResultEntry> {
+async function sendOne(
+  call: GrpcCall,
+  message: Message,
+  { topic, budget }: { readonly topic: Topic; readonly budget: InflationBudget },
+): Promise<SendResultEntry> {
   const messageId = message.systemProperties?.messageId ?? ''
   try {
-    const content = contentOf(call, message)
+    const content = contentOf(call, message, budget)
     const queueId = message.systemProperties?.queueId ?? 0
     const partition =
       queueFor(call.services, topic, content) ?? Math.abs(queueId) % topic.partitions

@@ -2,6 +2,7 @@
 import type { Topic } from '../../../core/topics/topic-logs.ts'
 import { type Answer, authorize, type Call, jsonAnswer, jsonBody } from '../call.ts'
 import { RocketMqError } from '../errors.ts'
+import { LOCKED_MAX, REQUEST_OVERHEAD_BYTES } from '../limits.ts'
 import type { MessageQueue } from '../packets.ts'
 
 interface Wanted {
@@ -18,6 +19,10 @@ function wantedIn(call: Call): Wanted {
     typeof consumerGroup === 'string' && typeof clientId === 'string' && Array.isArray(mqSet)
   if (!isGood)
     throw new RocketMqError('invalidParameter', 'a lock has a group, a client and queues')
+  if (mqSet.length > LOCKED_MAX) {
+    throw new RocketMqError('invalidParameter', `a request names at most ${LOCKED_MAX} queues`)
+  }
+  call.charge(mqSet.length * REQUEST_OVERHEAD_BYTES)
   for (const { topic } of mqSet) authorize(call, 'read', String(topic))
   return wanted
 }

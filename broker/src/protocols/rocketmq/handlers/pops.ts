@@ -2,6 +2,7 @@
 
 import {
   type Answer,
+  askerOf,
   authorize,
   type Call,
   jsonAnswer,
@@ -11,7 +12,12 @@ import {
 } from '../call.ts'
 import { RocketMqError } from '../errors.ts'
 import { filterOf } from '../filters.ts'
-import { PULL_WAIT_MS_MAX, SHOWN_BODY_BYTES_MAX } from '../limits.ts'
+import {
+  ACKNOWLEDGED_MAX,
+  PULL_WAIT_MS_MAX,
+  REQUEST_OVERHEAD_BYTES,
+  SHOWN_BODY_BYTES_MAX,
+} from '../limits.ts'
 import { liteName } from '../lite.ts'
 import { READ_NAME, retryTopicOf } from '../names.ts'
 import { EXPRESSION, RESPONSE } from '../packets.ts'
@@ -36,6 +42,7 @@ export function wantedIn(call: Call, lockMs: number, countField = 'maxMsgNums'):
   const queueId = numberField(call, 'queueId', -1)
   const { expType: expressionType = EXPRESSION.tag, exp: subString = '*' } = call.command.fields
   return {
+    asker: askerOf(call.services, call.remote),
     topic,
     group: textField(call, 'consumerGroup'),
     partition: queueId < 0 || queueId >= topic.partitions ? undefined : queueId,
@@ -153,17 +160,29 @@ export async function batchAck(call: Call): Promise<Answer> {
   if (!Array.isArray(acks) || acks.length === 0) {
     throw new RocketMqError('noMessage', 'there is nothing to acknowledge')
   }
-  await Promise.all((acks as readonly Acknowledgement[]).map((each) => acknowledge(call, each)))
+  let count = 0
+  const leases = (acks as readonly Acknowledgement[]).map((each) => {
+    const offsets = offsetsIn(each)
+    count += Math.max(1, offsets.length)
+    if (count <= ACKNOWLEDGED_MAX) return { each, offsets }
+    const why = `a request acknowledges at most ${ACKNOWLEDGED_MAX} messages`
+    throw new RocketMqError('invalidParameter', why)
+  })
+  call.charge(count * REQUEST_OVERHEAD_BYTES)
+  await Promise.all(leases.map(({ each, offsets }) => acknowledge(call, each, offsets)))
   return {}
 }
 
-async function acknowledge(call: Call, { c, t, q, so, pt, rq, b }: Acknowledgement): Promise<void> {
+async function acknowledge(
+  call: Call,
+  { c, t, q, pt, rq }: Acknowledgement,
+  offsets: readonly number[],
+): Promise<void> {
   const fields = { topic: String(t), queueId: String(q) }
   const { topic, partition } = readQueue({ ...call, command: { ...call.command, fields } })
   const { topics, calls, counts } = call.services
   const shard = topics.shardOf(topic, partition)
   const lease = { group: String(c), topic: topic.id, partition, lease: `${pt}-${rq}` }
-  const offsets = bitsIn(Buffer.from(String(b).slice(0, BITS_MAX), 'base64')).map((bit) => so + bit)
   const settled = offsets.map((offset) =>
     calls.ask(shard, ['settle', { offset, verdict: 'accept', ...lease }]),
   )
@@ -173,10 +192,17 @@ async function acknowledge(call: Call, { c, t, q, so, pt, rq, b }: Acknowledgeme
 /** In base64: one answer has 32 messages, which may be far from each other. */
 const BITS_MAX = 4_096
 
-function bitsIn(bytes: Buffer): readonly number[] {
-  return [...bytes].flatMap((byte, at) =>
-    [0, 1, 2, 3, 4, 5, 6, 7].flatMap((bit) => (byte & (1 << bit) ? at * 8 + bit : [])),
-  )
+/** Throws RocketMqError invalidParameter. */
+function offsetsIn({ so, b }: Acknowledgement): readonly number[] {
+  const bytes = Buffer.from(String(b).slice(0, BITS_MAX), 'base64')
+  const offsets: number[] = []
+  for (let bit = 0; bit < 8 * bytes.length; bit++) {
+    if (((bytes[bit >> 3] as number) & (1 << (bit & 7))) === 0) continue
+    if (offsets.push(so + bit) > BATCH_MAX) {
+      throw new RocketMqError('invalidParameter', `a lease has at most ${BATCH_MAX} messages`)
+    }
+  }
+  return offsets
 }
 
 /** The lease keeps its name. */

@@ -1,6 +1,6 @@
 /** Pull: messages of one queue from an offset on, or the wait for the next one. */
 
-import { type Answer, authorizeGroup, type Call, numberField, textField } from '../call.ts'
+import { type Answer, askerOf, authorizeGroup, type Call, numberField, textField } from '../call.ts'
 import type { Channel } from '../clients.ts'
 import { RocketMqError } from '../errors.ts'
 import { type Filter, filterOf } from '../filters.ts'
@@ -61,6 +61,7 @@ export async function pullMessage(call: Call): Promise<Answer> {
   const isOfDeleted = offset > 0 && known?.offset === offset && known.topic !== topic.id
   if (!isOfDeleted) positions.set(key, { topic: topic.id, offset })
   const asked = {
+    asker: askerOf(call.services, call.remote),
     topic: topic.id,
     partition,
     offset: isOfDeleted ? NOWHERE : offset,

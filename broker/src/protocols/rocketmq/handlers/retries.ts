@@ -1,6 +1,6 @@
 /** Messages that a consumer could not handle: they come again after a while, and in the end are dead letters. */
 import type { Topic } from '../../../core/topics/topic-logs.ts'
-import { type Answer, authorize, type Call, numberField, textField } from '../call.ts'
+import { type Answer, askerOf, authorize, type Call, numberField, textField } from '../call.ts'
 import { bury } from '../dead-letters.ts'
 import { levelMs } from '../delays.ts'
 import { RocketMqError } from '../errors.ts'
@@ -70,12 +70,13 @@ async function failedAt(call: Call, position: Position, group: string) {
 }
 
 async function messageAt(
-  { services: { calls, topics } }: Call,
+  { services, remote }: Call,
   topic: Topic,
   { partition, offset }: Position,
 ): Promise<MessageContent | undefined> {
   if (partition >= topic.partitions) return undefined
-  const asked = { topic: topic.id, partition, offset }
+  const { calls, topics } = services
+  const asked = { topic: topic.id, partition, offset, asker: askerOf(services, remote) }
   const told = await calls.ask(topics.shardOf(topic, partition), ['message', asked])
   return told.content === null ? undefined : contentOf(told.content, told.bytes ?? NO_BYTES)
 }

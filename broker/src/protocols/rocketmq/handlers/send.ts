@@ -3,10 +3,16 @@ import type { Topic } from '../../../core/topics/topic-logs.ts'
 import { type Answer, authorize, type Call, numberField, textField } from '../call.ts'
 import { decodeBatch } from '../codec/message-batch.ts'
 import type { Fields } from '../codec/remoting-command.ts'
-import { parseProperties } from '../codec/stored-message.ts'
+import { PROPERTIES_BYTES_MAX, parseProperties } from '../codec/stored-message.ts'
 import { bury } from '../dead-letters.ts'
 import { RocketMqError } from '../errors.ts'
-import { BODY_BYTES_MAX, DEFAULT_QUEUES, QUEUES_MAX, RETRIES_MAX } from '../limits.ts'
+import {
+  BATCH_ENTRIES_MAX,
+  BODY_BYTES_MAX,
+  DEFAULT_QUEUES,
+  QUEUES_MAX,
+  RETRIES_MAX,
+} from '../limits.ts'
 import { type MessageContent, propertyIn, uncompressed } from '../mapping.ts'
 import { deadLetterTopicOf, encodePosition, groupOfRetries, markOf, messageIdOf } from '../names.ts'
 import { PROPERTY } from '../packets.ts'
@@ -105,19 +111,43 @@ function contentsOf(call: Call): readonly MessageContent[] {
   const bornMs = Math.max(0, numberField(call, 'bornTimestamp', 0))
   const reconsumeTimes = numberField(call, 'reconsumeTimes', 0)
   const isBatch = fields['batch'] === 'true'
-  const { sysFlag, body: whole } = uncompressed(body, isBatch ? 0 : numberField(call, 'sysFlag', 0))
+  const { sysFlag, body: whole } = inflated(call, isBatch ? 0 : numberField(call, 'sysFlag', 0))
   const messages = isBatch
     ? decodeBatch(body)
     : [{ flag: numberField(call, 'flag', 0), properties: fields['properties'] ?? '', body: whole }]
+  let entries = messages.length
+  const propertiesIn = (text: string) => {
+    if (text.length > PROPERTIES_BYTES_MAX) {
+      const why = `the properties are longer than ${PROPERTIES_BYTES_MAX} bytes`
+      throw new RocketMqError('messageIllegal', why)
+    }
+    const properties = parseProperties(text)
+    entries += properties.length
+    if (entries <= BATCH_ENTRIES_MAX) return properties
+    const why = `a batch has at most ${BATCH_ENTRIES_MAX} messages and properties`
+    throw new RocketMqError('messageIllegal', why)
+  }
   return messages.map((message) => ({
     flag: message.flag,
     sysFlag,
     bornMs,
     bornHost: remote.host,
     reconsumeTimes,
-    properties: parseProperties(message.properties),
+    properties: propertiesIn(message.properties),
     body: message.body,
   }))
+}
+
+/** A body may grow a thousandfold, and one that is refused may have grown to the limit first. */
+function inflated({ command: { body }, charge }: Call, sysFlag: number) {
+  let bytes = BODY_BYTES_MAX
+  try {
+    const whole = uncompressed(body, sysFlag)
+    bytes = whole.body === body ? 0 : whole.body.length
+    return whole
+  } finally {
+    charge(bytes)
+  }
 }
 
 /** Never throws: who calls it may have nobody to tell. */

@@ -1,6 +1,7 @@
 // Only a writer of its topic may end a transaction. These tests run over real logs in virtual time.
 
 import { expect, test, vi } from 'vitest'
+import { COMMIT_OPERATIONS_MAX } from '../../../core/limits.ts'
 import type { Access } from '../../../security/access.ts'
 import { RocketMqBench, type RocketMqClient } from '../../../testing/rocketmq-fixtures.ts'
 import type { Fields } from '../codec/remoting-command.ts'
@@ -76,18 +77,26 @@ test('the commit of one whose topic was deleted says so', async () => {
   expect(await commit()).toBe(RESPONSE.topicNotExist)
 })
 
-test('one is committed once although its owner dies as soon as the message is stored', async () => {
-  const { bench, commit, end } = await prepared()
-  const { storage, writer } = bench.logs
-  const real = storage.commit.bind(storage)
-  vi.spyOn(storage, 'commit').mockImplementationOnce((...given) =>
-    real(...given).finally(() => writer.abandon()),
-  )
-  await commit()
-  await bench.own()
-  await commit()
-  expect(await end()).toBe('1')
-})
+test.each([0, COMMIT_OPERATIONS_MAX - 1])(
+  'one is committed once although its owner dies as soon as the message is stored, behind %i other writes',
+  async (others) => {
+    const { bench, commit, end } = await prepared()
+    const { storage, writer } = bench.logs
+    const appendBatch = writer.appendBatch.bind(writer)
+    vi.spyOn(writer, 'appendBatch').mockImplementationOnce((...given) => {
+      for (let i = 0; i < others; i++) writer.delete('other')
+      return appendBatch(...given)
+    })
+    const real = storage.commit.bind(storage)
+    vi.spyOn(storage, 'commit').mockImplementationOnce((...given) =>
+      real(...given).finally(() => writer.abandon()),
+    )
+    await commit()
+    await bench.own()
+    await commit()
+    expect(await end()).toBe('1')
+  },
+)
 
 test('one that its producer commits is kept for as long as storage is full', async () => {
   const { bench, commit, end } = await prepared()

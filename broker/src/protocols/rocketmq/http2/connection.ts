@@ -6,7 +6,13 @@
 import type { Duplex } from 'node:stream'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import { Outbox } from '../../shared/outbox.ts'
-import { REQUEST_BYTES_AT_ONCE, STREAMS_MAX } from '../limits.ts'
+import {
+  ARRIVAL_MS,
+  REQUEST_BYTES_AT_ONCE,
+  REQUEST_OVERHEAD_BYTES,
+  STREAMS_MAX,
+  TURN_BYTES,
+} from '../limits.ts'
 import {
   ERROR,
   FLAG,
@@ -27,6 +33,8 @@ import { Http2Stream, type Wire } from './stream.ts'
 export interface Http2Options {
   readonly socket: Duplex
   readonly clock: Clock
+  /** The broker is short of memory, so the socket is read slowly. */
+  readonly isOutOfMemory?: () => boolean
   /** Sets the stream's listener before it returns. */
   readonly onStream: (stream: Http2Stream, headers: ReadonlyMap<string, string>) => void
   /** An Http2Error is the client's fault, and any other the broker's. */
@@ -39,6 +47,8 @@ const CONNECTION_WINDOW_BYTES = 16 * 1024 * 1024
 const FRAGMENTS_MAX = 64
 /** The longest time from GOAWAY to the end of the connection. */
 const CLOSING_MS = 5_000
+/** While the broker is short of memory, one chunk is read in this time. */
+const SLOW_MS = 50
 /** A payload up to this size is copied behind its head, so that the frames of a turn join into one piece. */
 const COPIED_BYTES_MAX = 500
 const NO_BYTES: Buffer = Buffer.alloc(0)
@@ -72,19 +82,23 @@ export class Http2Connection implements Wire {
   /** Bytes of data that have come since the connection's window was filled up. */
   #takenBytes = 0
   #hasWindowGrown = false
+  /** Bytes of the frames since the connection last let others go first. */
+  #turnBytes = 0
+  readonly #greeting: Timer
   #closing: Timer | undefined
 
   constructor(options: Http2Options) {
     this.#options = options
-    const { socket } = options
+    const { socket, clock } = options
+    this.#greeting = clock.after(ARRIVAL_MS, () => socket.destroy())
     this.#outbox = new Outbox(socket)
     this.#control(FRAME.settings, OWN_SETTINGS)
     this.#control(FRAME.windowUpdate, words(CONNECTION_WINDOW_BYTES - WINDOW_BYTES))
     socket.on('data', (chunk: Buffer) => this.#take(chunk))
-    socket.on('drain', () => socket.resume())
     socket.on('error', () => socket.destroy())
     socket.once('close', () => {
       this.#stop()
+      this.#greeting.cancel()
       this.#closing?.cancel()
     })
     socket.resume()
@@ -124,7 +138,7 @@ export class Http2Connection implements Wire {
 
   #take(chunk: Buffer): void {
     if (this.#awaited === 'nothing') return
-    const { socket, onError } = this.#options
+    const { onError } = this.#options
     try {
       const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
       const end = this.#read(bytes)
@@ -137,8 +151,20 @@ export class Http2Connection implements Wire {
       this.#stop()
     }
     if (this.#hasWindowGrown) this.#flushBlocked()
+    this.#holdBack()
+  }
+
+  #holdBack(): void {
+    const { socket, clock, isOutOfMemory } = this.#options
+    const resume = (): void => void socket.resume()
     // Pings and settings are answered without a window, so a client that does not read must not be read either.
-    if (socket.writableLength > REQUEST_BYTES_AT_ONCE) socket.pause()
+    if (socket.writableLength > REQUEST_BYTES_AT_ONCE) socket.once('drain', resume)
+    else if (isOutOfMemory?.() === true) clock.after(SLOW_MS, resume)
+    // Node reads up to 2 MiB of one socket in a turn, which may open and reset 80,000 streams.
+    else if (this.#turnBytes >= TURN_BYTES) clock.defer(resume)
+    else return
+    this.#turnBytes = 0
+    socket.pause()
   }
 
   /** Handles the whole frames, and returns where they end. */
@@ -159,6 +185,7 @@ export class Http2Connection implements Wire {
       const id = bytes.readUInt32BE(at + 5) & INT31_MAX
       const head = { type: bytes[at + 3] as number, flags: bytes[at + 4] as number, id }
       this.#frame(head, bytes.subarray(at + HEAD_BYTES, end))
+      this.#turnBytes += length + REQUEST_OVERHEAD_BYTES
       at = end
     }
     return at
@@ -169,6 +196,7 @@ export class Http2Connection implements Wire {
     if (this.#awaited === 'settings') {
       check(type === FRAME.settings, 'the first frame must be SETTINGS')
       this.#awaited = 'frames'
+      this.#greeting.cancel()
     }
     const continued = type === FRAME.continuation ? id : undefined
     check(continued === this.#block?.head.id, 'the frames of a header block must follow each other')
@@ -203,8 +231,7 @@ export class Http2Connection implements Wire {
       this.#control(FRAME.windowUpdate, words(this.#takenBytes))
       this.#takenBytes = 0
     }
-    stream?.take(bytes, payload.length)
-    if (flags & FLAG.endStream) stream?.takeEnd()
+    stream?.take(bytes, payload.length, (flags & FLAG.endStream) !== 0)
   }
 
   #headers(head: FrameHead, payload: Buffer): void {

@@ -1,6 +1,6 @@
 // Frames that no library would send. Each costs its stream or its connection, and leaves nothing behind.
 
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import {
   call,
   cancel,
@@ -16,7 +16,7 @@ import {
   request,
   setting,
 } from '../../../testing/http2-fixtures.ts'
-import { STREAMS_MAX, UNSENT_BYTES_MAX } from '../limits.ts'
+import { ARRIVAL_MS, STREAMS_MAX, UNSENT_BYTES_MAX } from '../limits.ts'
 import { FLAG, FRAME, Http2Error, INT31_MAX, words } from './frames.ts'
 import { encodeHeaders } from './hpack.ts'
 
@@ -184,4 +184,37 @@ test('a drain serves the calls that come before its ping is answered, and ends i
   expect(await send(pong, call(5, '/echo'))).toEqual(['away none', '5 reset refusedStream'])
   await clock.advance(5_000)
   expect([socket.destroyed, grpc.calls]).toEqual([true, 0])
+})
+
+test('a flood of resets is read over several turns', async () => {
+  const { send, held, clock } = connected()
+  const defer = vi.spyOn(clock, 'defer').mockImplementation(() => undefined)
+  await send(...times(500, (id) => Buffer.concat([call(id), cancel(id)])))
+  expect(held.length).toBeLessThan(400)
+  for (const [run] of defer.mock.calls) run()
+  await send()
+  expect(held).toHaveLength(500)
+})
+
+test('a broker that is short of memory reads slowly', async () => {
+  const { send, clock } = connected(HELLO, () => true)
+  expect(await send(call(1, '/echo'), call(3, '/echo'))).toEqual([])
+  await clock.advance(50)
+  expect(await send()).toEqual(answered(1))
+})
+
+test('a connection that never ends its greeting is closed', async () => {
+  const { clock, socket } = connected(HELLO.subarray(0, -1))
+  await clock.advance(ARRIVAL_MS)
+  expect(socket.destroyed).toBe(true)
+})
+
+test('messages that never arrive give up their room, and a quiet stream stays', async () => {
+  const { send, clock, grpc } = connected()
+  const pieces = [prefix(2), Buffer.from('hi')].map((bytes) => frame(FRAME.data, 0, 1, bytes))
+  await send(open(1, '/chat'), ...pieces, large(3), large(5))
+  await clock.advance(ARRIVAL_MS)
+  expect(await send()).toEqual([3, 5].flatMap((id) => [`${id} grpc-status 4`, `${id} reset none`]))
+  expect(grpc.calls).toBe(1)
+  expect(await send(large(7))).toEqual([expect.stringContaining('7 more')])
 })

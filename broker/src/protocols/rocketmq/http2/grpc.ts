@@ -1,6 +1,7 @@
 /** gRPC over one HTTP/2 connection, by the document "gRPC over HTTP2". It knows no service. */
 import type { Timer } from '../../../core/ports/clock.ts'
 import {
+  ARRIVAL_MS,
   COMMAND_BYTES_MAX,
   REQUEST_BYTES_AT_ONCE,
   STREAMS_MAX,
@@ -137,6 +138,8 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
   #reader: Reader<unknown> | undefined
   #gone: AbortController | undefined
   #deadline: Timer | undefined
+  /** Runs while a part of a message is kept. */
+  #arrival: Timer | undefined
   #hasRequestEnded = false
   #isHandled = false
   #hasAnswerBegun = false
@@ -169,10 +172,15 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
     } else if (this.#method.requestStream) this.#handle(this.#method)
   }
 
-  data(bytes: Buffer): void {
+  data(bytes: Buffer, isLast: boolean): void {
     if (this.#isOver) return
     this.#append(bytes)
     this.#read()
+    if (isLast || this.#isOver || this.#length === 0 || this.#arrival !== undefined) return
+    // A view would keep a whole chunk of the socket in memory.
+    this.#bytes = Buffer.from(this.#bytes.subarray(0, this.#length))
+    const late = () => this.refuse('deadlineExceeded', 'the message does not arrive in time')
+    this.#arrival = this.#connection.options.clock.after(ARRIVAL_MS, late)
   }
 
   ended(): void {
@@ -279,6 +287,8 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
 
   /** Decodes the first message, which is whole. Undefined: the call is refused. */
   #take(method: Method): unknown {
+    this.#arrival?.cancel()
+    this.#arrival = undefined
     const bytes = this.#bytes
     const end = this.#wanted()
     this.#bytes = end === this.#length ? NO_BYTES : bytes.subarray(end, this.#length)
@@ -347,6 +357,7 @@ class Call implements ServerCall<unknown, unknown>, StreamListener {
     this.#connection.calls--
     this.#connection.polls.delete(this)
     this.#deadline?.cancel()
+    this.#arrival?.cancel()
     this.#bytes = NO_BYTES
     this.#release()
   }

@@ -11,8 +11,8 @@ import {
 } from './frames.ts'
 
 export interface StreamListener {
-  /** Called for every frame of data, which may be empty. Nothing writes to its bytes again. */
-  data(bytes: Buffer): void
+  /** Called for every frame of data, which may be empty. Nothing writes to its bytes again. `isLast`: `ended` follows. */
+  data(bytes: Buffer, isLast: boolean): void
   /** The client has sent all. */
   ended(): void
   /** The stream has ended before its answer did. */
@@ -113,11 +113,12 @@ export class Http2Stream {
   }
 
   /** Takes a frame of data, which has cost `charged` bytes of the window with its padding. */
-  take(bytes: Buffer, charged: number): void {
+  take(bytes: Buffer, charged: number, isLast: boolean): void {
     this.window -= charged
     if (this.#hasRequestEnded) this.reset('streamClosed')
     else if (this.window < 0) this.reset('flowControl')
-    else this.listener?.data(bytes)
+    else this.listener?.data(bytes, isLast)
+    if (isLast) this.takeEnd()
   }
 
   takeEnd(): void {

@@ -165,8 +165,10 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
     if (typeof served.appendRecord(record, () => undefined, true) === 'string') {
       throw new BrokerError('UNAVAILABLE', 'the message cannot be stored now')
     }
-    served.stagePending()
-    at.put(keyOf(id), undefined)
+    at.batch(() => {
+      served.stagePending()
+      at.put(keyOf(id), undefined)
+    })
   }
 
   async #look(lookAt: (at: OwnedShard) => Promise<void>): Promise<void> {

@@ -12,7 +12,6 @@ import { LiteIndex } from './lite-index.ts'
 import { isTooLarge, watch } from './partitions.ts'
 import {
   type Found,
-  isEnough,
   type PopAsked,
   type Popped,
   type Pops,
@@ -104,11 +103,9 @@ export class LitePops implements Pick<Answering, keyof LitePopCalls> {
         ],
         signal,
       )
-      const found: LiteFound[] = []
-      for (const queue of queues) {
-        if (isEnough(found, asked)) break
-        found.push(...(await this.#take(queue, asked, asked.messagesMax - found.length)))
-      }
+      const found = await pops.collect(queues, { asked, signal }, (queue, most) =>
+        this.#take(queue, asked, most),
+      )
       if (found.length > 0 || clock.nowMs() >= untilMs || signal?.aborted === true) {
         news.stop()
         const told = pops.told(found, asked)

@@ -21,12 +21,17 @@ import {
   SHOWN_BODY_BYTES_MAX,
 } from '../limits.ts'
 import { type MessageContent, propertyOf, toContent, toRecord, toStored } from '../mapping.ts'
+import type { Asker, Pacer } from '../pacer.ts'
 import type { Answering } from './calls.ts'
 
 interface Queue {
   /** Id. */
   readonly topic: string
   readonly partition: number
+}
+
+interface Reading extends Queue {
+  readonly asker?: Asker
 }
 
 /** A message on its way to the owner: its body is among the plain bytes. */
@@ -36,7 +41,7 @@ export interface SentContent extends Omit<MessageContent, 'body' | 'bornHost'> {
   readonly bytes: number
 }
 
-export interface PullAsked extends Queue {
+export interface PullAsked extends Reading {
   readonly offset: number
   readonly messagesMax: number
   /** How long it waits for a message when there is none. */
@@ -79,7 +84,7 @@ export interface PartitionCalls {
   }
   /** Messages with a property of this value, one of those that a space parts, which were stored within the time. */
   readonly find: {
-    readonly asked: Queue & {
+    readonly asked: Reading & {
       readonly property: string
       readonly value: string
       readonly fromMs: number
@@ -92,7 +97,7 @@ export interface PartitionCalls {
   /** One message with everything that its producer has said. */
   readonly message: {
     /** `isTimeOnly`: the message itself is left out. */
-    readonly asked: Queue & { readonly offset: number; readonly isTimeOnly?: boolean }
+    readonly asked: Reading & { readonly offset: number; readonly isTimeOnly?: boolean }
     readonly told: { readonly content: SentContent | null; readonly storedMs: number }
   }
   readonly offsetAt: {
@@ -105,6 +110,7 @@ export interface PartitionsOptions {
   readonly topics: TopicLogs
   readonly clock: Clock
   readonly filters: Filters
+  readonly pacer: Pacer
 }
 
 type Readers = Map<string, RecordReader>
@@ -159,7 +165,7 @@ export class Partitions implements Pick<Answering, keyof PartitionCalls> {
   }
 
   readonly pull: Answering['pull'] = async (asked, { at, signal }) => {
-    const { clock } = this.#options
+    const { clock, pacer } = this.#options
     const reader = await this.open(at, asked)
     const { served } = reader
     const topic = this.#options.topics.byId(asked.topic)?.name ?? ''
@@ -167,13 +173,18 @@ export class Partitions implements Pick<Answering, keyof PartitionCalls> {
     let next = asked.offset
     let lookedAt = 0
     for (;;) {
-      const ends = { start: served.startOffset, end: served.stableOffset }
-      if (next < ends.start || next > ends.end) {
-        return { ...ends, outcome: 'moved', next: ends.start, messages: 0 }
+      if (next < served.startOffset || next > served.stableOffset) {
+        return { ...endsOf(served), outcome: 'moved', next: served.startOffset, messages: 0 }
       }
       const growth = watch((tell) => [served.onGrowth(tell)], signal)
       const before = next
-      const found = await this.#look(reader, next, asked)
+      const nothing = { matching: [], next, lookedAt: 0 }
+      const look = async () => (signal?.aborted ? nothing : this.#look(reader, before, asked))
+      const found =
+        next === served.stableOffset
+          ? nothing
+          : await pacer.run(asked.asker, look, ({ matching }) => bodyBytesOf(matching))
+      const ends = endsOf(served)
       next = found.next
       lookedAt += found.lookedAt
       if (found.matching.length > 0) {
@@ -224,14 +235,20 @@ export class Partitions implements Pick<Answering, keyof PartitionCalls> {
     return { start, end, isFresh, firstMs, lastMs: last?.timestamp ?? -1 }
   }
 
-  readonly find: Answering['find'] = async (asked, { at, signal }) => {
+  readonly find: Answering['find'] = (asked, context) => {
+    const { pacer, clock } = this.#options
+    const untilMs = clock.nowMs() + SEARCH_MS_MAX
+    const isOver = () => context.signal?.aborted === true || clock.nowMs() > untilMs
+    const search = () => this.#search(context.at, asked, isOver)
+    return pacer.run(asked.asker, search, ({ bytes }) => bytes.length)
+  }
+
+  async #search(at: OwnedShard, asked: PartitionCalls['find']['asked'], isOver: () => boolean) {
     const { property, value, fromMs, toMs, messagesMax } = asked
     const reader = new RecordReader((await this.open(at, asked)).served)
     const topic = this.#options.topics.byId(asked.topic)?.name ?? ''
     const found: StoredRecord[] = []
     const how = { bytesMax: PULL_BYTES, recordsMax: FILTERED_MAX }
-    const untilMs = this.#options.clock.nowMs() + SEARCH_MS_MAX
-    const isOver = () => signal?.aborted === true || this.#options.clock.nowMs() > untilMs
     let next = (await reader.served.offsetForTime(fromMs))?.offset ?? Number.MAX_SAFE_INTEGER
     for (;;) {
       next = await reader.served.nextWithKey(next, value)
@@ -253,8 +270,8 @@ export class Partitions implements Pick<Answering, keyof PartitionCalls> {
 
   readonly message: Answering['message'] = async ({ offset, isTimeOnly, ...queue }, { at }) => {
     const reader = await this.open(at, queue)
-    const { records } = await reader.read(offset, { bytesMax: 1, recordsMax: 1 })
-    const [record] = records
+    const read = async () => (await reader.read(offset, { bytesMax: 1, recordsMax: 1 })).records
+    const [record] = await this.#options.pacer.run(queue.asker, read, bodyBytesOf)
     if (record?.offset !== offset) return { content: null, storedMs: 0 }
     if (isTimeOnly === true) return { content: null, storedMs: record.timestamp }
     const { content, body } = sentOf(toContent(record))
@@ -266,6 +283,14 @@ export class Partitions implements Pick<Answering, keyof PartitionCalls> {
     const found = await served.offsetForTime(timestamp)
     return { offset: found?.offset ?? served.stableOffset }
   }
+}
+
+function endsOf({ startOffset, stableOffset }: RecordReader['served']): Ends {
+  return { start: startOffset, end: stableOffset }
+}
+
+function bodyBytesOf(records: readonly StoredRecord[]): number {
+  return records.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)
 }
 
 /** The message as it is passed between brokers. */

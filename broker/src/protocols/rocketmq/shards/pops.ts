@@ -26,12 +26,14 @@ import { storedBytes } from '../codec/stored-message.ts'
 import type { Filter, Filters } from '../filters.ts'
 import { BODY_BYTES_MAX, FRESH_BYTES_MAX, POPPED_MAX, PULL_BYTES, RETRIES_MAX } from '../limits.ts'
 import { toStored } from '../mapping.ts'
+import type { Asker, Pacer } from '../pacer.ts'
 import type { Answering } from './calls.ts'
 import { isLiteGroup, plainGroupOf } from './lite-groups.ts'
 import type { CommittedOffset } from './offsets.ts'
 import { countInAnswer, encodeMessages, isTooLarge, passOverLarge, watch } from './partitions.ts'
 
 export interface PopAsked {
+  readonly asker?: Asker
   readonly group: string
   /** Id. */
   readonly topic: string
@@ -105,6 +107,7 @@ export interface PopsOptions {
   readonly topics: TopicLogs
   readonly clock: Clock
   readonly filters: Filters
+  readonly pacer: Pacer
   readonly newShares: (how: {
     readonly limits: (group: string) => DeliveryLimits
     readonly bury: (place: SharePlace, givenUp: readonly GivenUp[]) => Promise<void>
@@ -121,6 +124,11 @@ export interface Queue {
   readonly partition: number
   readonly served: PartitionLog
   readonly share: SharePartition
+}
+
+interface Collecting {
+  readonly asked: Pick<PopAsked, 'asker' | 'messagesMax'>
+  readonly signal: AbortSignal | undefined
 }
 
 /** Groups of other protocols may have the same names. */
@@ -210,11 +218,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
           queues.flatMap(({ served, share }) => [served.onGrowth(tell), share.onAvailable(tell)]),
         signal,
       )
-      const found: Found[] = []
-      for (const queue of queues) {
-        if (isEnough(found, asked)) break
-        found.push(...(await find(queue, asked.messagesMax - found.length)))
-      }
+      const found = await this.collect(queues, { asked, signal }, find)
       const isLate = clock.nowMs() >= untilMs || signal?.aborted === true
       if (found.length > 0 || isLate) {
         news.stop()
@@ -222,6 +226,24 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
       }
       await news.within(untilMs - clock.nowMs(), clock)
     }
+  }
+
+  /** Reads one queue after the other, until the answer may have no room for more, or nobody waits for it. */
+  collect<Q, F extends Found>(
+    queues: readonly Q[],
+    { asked: { asker, messagesMax }, signal }: Collecting,
+    find: (queue: Q, most: number) => Promise<readonly F[]>,
+  ): Promise<readonly F[]> {
+    const read = async () => {
+      const found: F[] = []
+      for (const queue of queues) {
+        const isEnough = found.length >= messagesMax || bytesIn(found) >= BODY_BYTES_MAX
+        if (isEnough || signal?.aborted === true) break
+        found.push(...(await find(queue, messagesMax - found.length)))
+      }
+      return found
+    }
+    return this.#options.pacer.run(asker, read, bytesIn)
   }
 
   /** Messages that do not fit the answer are given back. */
@@ -367,13 +389,8 @@ export interface Found {
   readonly share?: SharePartition
 }
 
-/** Further queues are not read for an answer that may have no room for their messages. */
-export function isEnough(
-  found: readonly Found[],
-  { messagesMax }: Pick<PopAsked, 'messagesMax'>,
-): boolean {
-  const bytes = found.reduce((sum, { record }) => sum + (record.value?.length ?? 0), 0)
-  return found.length >= messagesMax || bytes >= BODY_BYTES_MAX
+function bytesIn(found: readonly Found[]): number {
+  return found.reduce((sum, { record }) => sum + (record.value?.length ?? 0), 0)
 }
 
 async function peek(

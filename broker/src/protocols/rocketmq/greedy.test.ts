@@ -1,0 +1,132 @@
+// Small requests that ask for much memory or work. Their connection is slowed or refused, and others go on.
+
+import { deflateSync } from 'node:zlib'
+import { beforeEach, expect, test, vi } from 'vitest'
+import { RocketMqBench, type RocketMqClient } from '../../testing/rocketmq-fixtures.ts'
+import { settle } from '../../testing/virtual-clock.ts'
+import { joinProperties, SYS_FLAG } from './codec/stored-message.ts'
+import { words } from './http2/frames.ts'
+import {
+  ACKNOWLEDGED_MAX,
+  BATCH_ENTRIES_MAX,
+  JSON_BYTES_MAX,
+  LOCKED_MAX,
+  PACED_AT_ONCE,
+  REQUEST_BYTES_AT_ONCE,
+  UNSENT_BYTES_MAX,
+} from './limits.ts'
+import { encodePosition, markOf } from './names.ts'
+import { PROPERTY, REQUEST, RESPONSE } from './packets.ts'
+
+let bench: RocketMqBench
+let client: RocketMqClient
+
+const LARGE = Buffer.alloc(1024 * 1024)
+const { high } = encodePosition({ mark: markOf('t'), partition: 0, offset: 0 })
+/** Each request finds its own among these. */
+const FIELDS = {
+  topic: 't',
+  queueId: '0',
+  queueOffset: '0',
+  offset: String(BigInt(high) << 32n),
+  key: 'k',
+  clientId: 'c',
+  invisibleTime: '60000',
+  pollTime: '9000',
+  sysFlag: '2',
+  suspendTimeoutMillis: '9000',
+  properties: joinProperties(Object.entries({ [PROPERTY.keys]: 'k', [PROPERTY.liteTopic]: 'l' })),
+}
+
+beforeEach(async () => {
+  bench = await new RocketMqBench().start()
+  bench.topic('t')
+  client = await bench.connect()
+})
+
+async function commits(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await bench.logs.commit()
+}
+
+test.each([
+  ['pullMessage', 'waits for'],
+  ['pullMessage', 'finds'],
+  ['popMessage', 'waits for'],
+  ['popMessage', 'finds'],
+  ['popLite', 'waits for'],
+  ['peekMessage', 'finds'],
+  ['queryMessage', 'finds'],
+  ['viewMessage', 'finds'],
+] as const)(
+  'a client that does not read, and by %s %s a large message again and again',
+  async (name, how) => {
+    const subscription = { ...FIELDS, group: 'g', action: 'PARTIAL_ADD', liteTopicSet: ['l'] }
+    await bench.ask(client, REQUEST.liteSubscription, {}, { subscriptionSet: [subscription] })
+    const producer = await bench.connect()
+    const produce = () => bench.ask(producer, REQUEST.sendMessage, FIELDS, LARGE)
+    if (how === 'finds') await produce()
+    // Nearly all of its budget is used up already, which spares the test that memory.
+    const unsent = () => client.received.reduce((sum, { body }) => sum + body.length, 0)
+    const asked = Array.from({ length: 60 }, (_, at) =>
+      client.send(REQUEST[name], { ...FIELDS, consumerGroup: `g${at}` }),
+    )
+    vi.spyOn(client.stream, 'writableLength', 'get').mockImplementation(
+      () => UNSENT_BYTES_MAX - 2 * LARGE.length + unsent(),
+    )
+    await commits(8)
+    if (how === 'waits for') await produce()
+    await commits(60)
+    const answers = asked.map((opaque) => client.answerTo(opaque))
+    expect(answers).not.toContain(undefined)
+    const { length } = answers.filter((answer) => answer?.code === RESPONSE.success)
+    expect(length).toBeGreaterThan(0)
+    expect(length).toBeLessThanOrEqual(PACED_AT_ONCE + 3)
+  },
+)
+
+test('a client that reads gets every answer, however many pulls one message wakes', async () => {
+  const asked = Array.from({ length: 500 }, () =>
+    client.send(REQUEST.pullMessage, { ...FIELDS, consumerGroup: 'g' }),
+  )
+  await commits(2)
+  await bench.ask(client, REQUEST.sendMessage, FIELDS, Buffer.from('a'))
+  await commits(2)
+  expect(asked.map((opaque) => client.answerTo(opaque)?.code)).toEqual(asked.map(() => 0))
+})
+
+test('compressed bodies count with their whole size until they are stored', async () => {
+  const append = vi.spyOn(bench.services.calls, 'ask').mockReturnValue(new Promise(() => undefined))
+  const body = deflateSync(LARGE)
+  const fields = { ...FIELDS, sysFlag: String(SYS_FLAG.compressed) }
+  for (let i = 0; i < 50; i++) client.send(REQUEST.sendMessage, fields, body)
+  await settle()
+  expect(append).toHaveBeenCalledTimes(REQUEST_BYTES_AT_ONCE / LARGE.length)
+})
+
+test('a flood of requests is read over several turns', async () => {
+  const defer = vi.spyOn(bench.logs.clock, 'defer').mockImplementation(() => undefined)
+  for (let i = 0; i < 1_500; i++) client.send(REQUEST.popRollback, {})
+  await settle()
+  expect(client.received.length).toBeLessThan(1_024)
+  for (const [run] of defer.mock.calls) run()
+  await settle()
+  expect(client.received).toHaveLength(1_500)
+})
+
+const lease = (b: string) => ({ c: 'g', t: 't', q: 0, so: 0, pt: 1, rq: 1, b })
+const queues = Array(LOCKED_MAX + 1).fill({ topic: 't', queueId: 0 })
+const locks = { consumerGroup: 'g', clientId: 'c', mqSet: queues }
+const batch = Buffer.alloc(23 * (BATCH_ENTRIES_MAX + 1), words(23, 0, 0, 0, 1, 0).subarray(0, 23))
+
+test.each([
+  ['a lease has at most', 'batchAck', {}, { acks: [lease('////////')] }],
+  ['acknowledges at most', 'batchAck', {}, { acks: Array(ACKNOWLEDGED_MAX).fill(lease('Aw==')) }],
+  ['names at most', 'lockQueues', {}, locks],
+  ['names at most', 'unlockQueues', {}, locks],
+  ['the body has more', 'heartBeat', {}, { clientID: 'c'.repeat(JSON_BYTES_MAX) }],
+  ['properties are longer', 'sendMessage', { properties: 'a\u0001b\u0002'.repeat(9_000) }, {}],
+  ['a batch has at most', 'sendMessage', { batch: 'true' }, batch],
+] as const)('"%s" refuses too large a %s', async (why, name, fields, body) => {
+  const { remark } = await bench.ask(client, REQUEST[name], { ...FIELDS, ...fields }, body)
+  expect(remark).toContain(why)
+})

@@ -1,0 +1,78 @@
+/**
+ * Paces the work by which a small request takes megabytes: reading messages, and inflating them. A connection may have
+ * thousands of long polls, and one large message can answer them all at once. Waiting for a message is not paced.
+ */
+import type { Clock } from '../../core/ports/clock.ts'
+import { PACED_AT_ONCE, TURN_BYTES } from './limits.ts'
+
+/** A client's connection, as the owner of a queue knows it. */
+export interface Asker {
+  /** The broker that has the connection. */
+  readonly node: string
+  readonly remote: string
+}
+
+export interface PacerOptions {
+  readonly clock: Clock
+  /** The link to this broker has not sent what it was given. */
+  readonly isCongested: (node: string) => boolean
+}
+
+interface Line {
+  running: number
+  readonly waiting: Set<() => void>
+}
+
+const CONGESTED_MS = 2
+
+export class Pacer {
+  readonly #options: PacerOptions
+  /** A connection has one only while it has work. */
+  readonly #lines = new Map<string, Line>()
+
+  constructor(options: PacerOptions) {
+    this.#options = options
+  }
+
+  /** Begins the work of one asker in order. Brokers of the version before name no asker, and are not paced. */
+  async run<T>(
+    asker: Asker | undefined,
+    work: () => Promise<T>,
+    bytesOf: (result: T) => number,
+  ): Promise<T> {
+    if (asker === undefined) return work()
+    const key = `${asker.node} ${asker.remote}`
+    const line = this.#lines.get(key) ?? { running: 0, waiting: new Set() }
+    this.#lines.set(key, line)
+    if (line.running < PACED_AT_ONCE && line.waiting.size === 0) line.running++
+    else await new Promise<void>((begin) => line.waiting.add(begin))
+    let bytes = 0
+    try {
+      const result = await work()
+      bytes = bytesOf(result)
+      return result
+    } finally {
+      // The place is kept until the next turn, so that other clients are served, and the answer is counted as unsent.
+      this.#options.clock.defer(() => this.#whenSent(asker, () => this.#next(key, line, bytes)))
+    }
+  }
+
+  #whenSent(asker: Asker, run: () => void): void {
+    const { clock, isCongested } = this.#options
+    if (isCongested(asker.node)) clock.after(CONGESTED_MS, () => this.#whenSent(asker, run))
+    else run()
+  }
+
+  /** The next results are taken to be as large as the last one. */
+  #next(key: string, line: Line, bytes: number): void {
+    line.running--
+    const atOnce = Math.min(PACED_AT_ONCE, TURN_BYTES / bytes)
+    for (const begin of line.waiting) {
+      if (line.running >= atOnce) break
+      line.running++
+      line.waiting.delete(begin)
+      begin()
+    }
+    if (line.running === 0) this.#lines.delete(key)
+  }
+}
