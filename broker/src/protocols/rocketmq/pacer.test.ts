@@ -30,9 +30,20 @@ test('Pacer runs large work alone and small work together, and failed work frees
 test('Pacer waits for a full link, and holds up no other connection', async () => {
   const { clock, congested, pacer, running, finish } = paced()
   congested.add('a')
-  expect(await finish(100)).toBe(0)
+  expect(await finish(TURN_BYTES / PACED_AT_ONCE)).toBe(0)
   expect(await pacer.run({ node: 'a', remote: 'y' }, async () => 7, Number)).toBe(7)
   congested.clear()
   await clock.advance(10)
   expect(running).toHaveLength(PACED_AT_ONCE)
+})
+
+test('Pacer goes on behind work that hangs, and over a link that stays full', async () => {
+  const { clock, congested, running, finish } = paced()
+  await clock.advance(250)
+  expect(running).toHaveLength(2 * PACED_AT_ONCE)
+  congested.add('a')
+  expect(await finish(100)).toBe(PACED_AT_ONCE)
+  expect(await finish(TURN_BYTES)).toBe(0)
+  await clock.advance(250)
+  expect(running).toHaveLength(1)
 })

@@ -24,6 +24,10 @@ interface Line {
 }
 
 const CONGESTED_MS = 2
+/** A shard that cannot commit, or a link that stays full, must not hold up the other reads of a connection for good. */
+const HELD_MS_MAX = 250
+/** A smaller answer does not wait for a full link. */
+const SMALL_BYTES = 64 * 1024
 
 export class Pacer {
   readonly #options: PacerOptions
@@ -46,21 +50,28 @@ export class Pacer {
     this.#lines.set(key, line)
     if (line.running < PACED_AT_ONCE && line.waiting.size === 0) line.running++
     else await new Promise<void>((begin) => line.waiting.add(begin))
+    const { clock, isCongested } = this.#options
     let bytes = 0
+    let isHeld = true
+    const release = (): void => {
+      isHeld = false
+      overdue.cancel()
+      this.#next(key, line, bytes)
+    }
+    const overdue = clock.after(HELD_MS_MAX, release)
+    const releaseWhenSent = (): void => {
+      if (!isHeld) return
+      if (bytes < SMALL_BYTES || !isCongested(asker.node)) release()
+      else clock.after(CONGESTED_MS, releaseWhenSent)
+    }
     try {
       const result = await work()
       bytes = bytesOf(result)
       return result
     } finally {
       // The place is kept until the next turn, so that other clients are served, and the answer is counted as unsent.
-      this.#options.clock.defer(() => this.#whenSent(asker, () => this.#next(key, line, bytes)))
+      clock.defer(releaseWhenSent)
     }
-  }
-
-  #whenSent(asker: Asker, run: () => void): void {
-    const { clock, isCongested } = this.#options
-    if (isCongested(asker.node)) clock.after(CONGESTED_MS, () => this.#whenSent(asker, run))
-    else run()
   }
 
   /** The next results are taken to be as large as the last one. */
