@@ -440,15 +440,19 @@ export class SessionShard {
       await session.inbox.loseAll()
     }
     this.#sessions.delete(session.name)
-    if (session.inbox !== undefined) {
-      session.inbox.drop()
-      const subscriptions = keys.subscriptionsOf(session.name)
-      writer.deleteRange(subscriptions.from, subscriptions.to)
-      const incoming = keys.incomingOf(session.name)
-      writer.deleteRange(incoming.from, incoming.to)
-    }
-    if (session.stored) writer.delete(keys.sessionKey(session.name))
-    if (session.inbox !== undefined || session.stored) await this.#committed()
+    if (session.inbox === undefined && !session.stored) return
+    // A session that kept its cursor without its log, or lost its subscriptions, would miss new messages.
+    writer.batch(() => {
+      if (session.inbox !== undefined) {
+        session.inbox.drop()
+        const subscriptions = keys.subscriptionsOf(session.name)
+        writer.deleteRange(subscriptions.from, subscriptions.to)
+        const incoming = keys.incomingOf(session.name)
+        writer.deleteRange(incoming.from, incoming.to)
+      }
+      if (session.stored) writer.delete(keys.sessionKey(session.name))
+    })
+    await this.#committed()
   }
 
   async #leaveGroups(session: Session): Promise<void> {
