@@ -6,8 +6,9 @@
 import type { NewRecord } from '@robust/storage-adapters'
 import { BrokerError } from '../core/errors.ts'
 import type { DeadLetterRoute, LetterAddress } from '../core/exchanges/dead-letter-routes.ts'
+import { REPLY_BYTES } from '../core/limits.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
-import { HEADER, withHeaders } from '../core/queues/headers.ts'
+import { HEADER, recordBytes, withHeaders } from '../core/queues/headers.ts'
 import type { SendOutcome } from '../core/queues/queue-requests.ts'
 import {
   type DeadLetterStep,
@@ -102,7 +103,11 @@ export class Departures {
       const entries = this.#committed()
       if (entries.length === 0) return
       try {
-        if (!(await this.#carry(entries))) break
+        let complete = true
+        while (entries.length > 0 && !this.#stopped) {
+          if (!(await this.#carry(entries))) complete = false
+        }
+        if (!complete) break
       } catch (error) {
         if (!(error instanceof BrokerError)) {
           onError(error instanceof Error ? error : new Error(String(error)))
@@ -128,17 +133,19 @@ export class Departures {
     return found
   }
 
-  /** False: some have to be tried again later. */
-  async #carry(entries: readonly Entry[]): Promise<boolean> {
+  /** Takes some from the front only, since a queue stores a send in one commit. False: some have to be tried again later. */
+  async #carry(entries: Entry[]): Promise<boolean> {
     const byTarget = new Map<string, Parcel[]>()
     const letters: Letter[] = []
     let complete = true
-    for (const entry of entries) {
-      const letter = await this.#prepare(entry)
+    let bytes = 0
+    while (entries.length > 0 && bytes < REPLY_BYTES) {
+      const letter = await this.#prepare(entries.shift() as Entry)
       if (letter === 'later') complete = false
       if (typeof letter !== 'object') continue
       if (letter.publish !== undefined) letters.push(letter)
       for (const parcel of letter.parcels) {
+        bytes += recordBytes(parcel.record)
         const group = byTarget.get(parcel.to)
         if (group === undefined) byTarget.set(parcel.to, [parcel])
         else group.push(parcel)
