@@ -282,6 +282,17 @@ export class ShardWriter {
     this.#stage(0).late.set(by, make)
   }
 
+  /** Counts bytes that `beforeCommit` will add, so that the commit is closed before it is too large. */
+  countLate(bytes: number): void {
+    const staged = this.#queue[this.#queue.length - 1]
+    if (staged?.isSealed === false) staged.bytes += bytes
+  }
+
+  /** The last commit has its bytes, so the next `batch` begins another. */
+  get isCommitFull(): boolean {
+    return (this.#queue[this.#queue.length - 1]?.bytes ?? 0) > COMMIT_BYTES_MAX
+  }
+
   /** Runs `done` when everything staged so far is durable, or the shard is lost. */
   onCommit(done: (outcome: CommitOutcome) => void): void {
     if (this.#lost) {

@@ -49,6 +49,8 @@ const TRIM_RECORDS = 256
 /** A log that is held up by no more messages than these, over so many that are done, goes on without them. */
 const KEPT_MAX = 256
 const KEPT_SPAN_MIN = 16_384
+/** A stored entry takes about so much with its key, beside its group. */
+const ENTRY_BYTES = 160
 
 /** Messages from one offset up to another, in order; some of them may be done. */
 export interface Span {
@@ -406,7 +408,9 @@ export class PriorityLog {
 
   /** The entry must be stored as it is now. */
   change(entry: Entry): void {
-    if (entry.record === undefined) this.#changed.add(entry)
+    if (entry.record !== undefined) return
+    this.#changed.add(entry)
+    this.#options.writer.countLate(ENTRY_BYTES + entry.group.length)
   }
 
   /** The message is done. */
@@ -547,6 +551,7 @@ export class PriorityLog {
     const key = this.#options.keys.keptRecord(this.level, entry.offset)
     const value = encodeRecordBatch([record], { baseOffset: 0, leaderEpoch: 0 })
     this.#additions.push({ kind: 'put', key, value })
+    this.#options.writer.countLate(value.length)
     this.change(entry)
     this.#keeping.set(entry.offset, record)
     this.#options.writer.onCommit(() => {

@@ -343,6 +343,18 @@ export class QueueStore {
     if (done !== undefined) writer.onCommit(done)
   }
 
+  /** Does the same as `batch` for changes that stand alone, and may be too much for one commit. */
+  batchEach<T>(items: readonly T[], change: (item: T) => void): void {
+    const { writer } = this.#options
+    let at = 0
+    while (at < items.length && !this.#closed) {
+      this.batch(() => {
+        do change(items[at++] as T)
+        while (at < items.length && !writer.isCommitFull)
+      })
+    }
+  }
+
   #flush(): Operation[] {
     if (this.#discarded) return []
     // The sizes of messages that an owner before has given out are not always known.

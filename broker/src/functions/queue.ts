@@ -328,6 +328,12 @@ export class Queue {
     if (outcome === 'lost') throw new BrokerError('UNAVAILABLE', 'the queue has moved')
   }
 
+  /** Does the same as `change`, in as many commits as the items need. */
+  async #changeEach<T>(items: readonly T[], run: (item: T) => void): Promise<void> {
+    this.store.batchEach(items, run)
+    await this.change(() => undefined)
+  }
+
   /** Something may be given out, or fall due, that could not before. */
   wake(): void {
     if (this.#stopped) return
@@ -380,13 +386,11 @@ export class Queue {
     const { consumers } = this.receivers
     consumers.remove(consumer)
     if (consumer.inFlight.size === 0) return
-    await this.change(() => {
-      for (const entry of [...consumer.inFlight].sort(compareEntries)) {
-        consumers.take(consumer, entry)
-        if (entry.state !== 'leased' || entry.consumer !== consumer.id) continue
-        if (keptMs > 0) this.store.leaveWithClient(entry, this.store.nowMs + keptMs)
-        else this.giveBack(entry, { delayMs: 0, failed })
-      }
+    await this.#changeEach([...consumer.inFlight].sort(compareEntries), (entry) => {
+      consumers.take(consumer, entry)
+      if (entry.state !== 'leased' || entry.consumer !== consumer.id) return
+      if (keptMs > 0) this.store.leaveWithClient(entry, this.store.nowMs + keptMs)
+      else this.giveBack(entry, { delayMs: 0, failed })
     })
   }
 
@@ -576,16 +580,16 @@ export class Queue {
     const delayedAtMs = store.delay.nextDueAtMs
     const hasDelayed = delayedAtMs !== undefined && delayedAtMs <= now + this.#aheadMs
     if (due.length > 0 || hasDelayed) {
+      store.batchEach(due, (entry) => {
+        if (entry.state === 'waiting') {
+          store.endWait(entry)
+          return
+        }
+        this.receivers.release(entry)
+        this.giveBack(entry, { delayMs: undefined, failed: true })
+      })
       store.batch(
         () => {
-          for (const entry of due) {
-            if (entry.state === 'waiting') {
-              store.endWait(entry)
-              continue
-            }
-            this.receivers.release(entry)
-            this.giveBack(entry, { delayMs: undefined, failed: true })
-          }
           for (const record of this.#takeDelayed(now)) {
             const level = levelOf(store.policy, numberHeader(record, HEADER.priority))
             store.appendDue(record, level)
@@ -791,7 +795,7 @@ export class Queue {
 
   /**
    * Resolves when it is stored: an acknowledged message comes back only if this was never answered. `isWanted` is asked
-   * within the commit.
+   * within the commit, and makes it one commit for all.
    */
   async settle(
     settlements: readonly Settlement[],
@@ -800,13 +804,16 @@ export class Queue {
     const outcomes: SettlementOutcome[] = []
     const changed = settlements.some(({ action }) => 'headers' in action)
     const records = changed ? await this.#recordsOf(settlements) : undefined
+    const settleOne = (settlement: Settlement): void => {
+      outcomes.push(this.settleOne(settlement, records?.get(settlement)))
+    }
     const stage = () => ({
-      stored: this.change(() => {
-        if (isWanted?.() === false) return
-        for (const settlement of settlements) {
-          outcomes.push(this.settleOne(settlement, records?.get(settlement)))
-        }
-      }),
+      stored:
+        isWanted === undefined
+          ? this.#changeEach(settlements, settleOne)
+          : this.change(() => {
+              if (isWanted()) for (const settlement of settlements) settleOne(settlement)
+            }),
     })
     const unsized = this.#unsizedOf(settlements)
     const sizeAndStage = async () => {
