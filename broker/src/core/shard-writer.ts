@@ -79,6 +79,8 @@ interface Staged {
   /** Logs in which batches are replaced, and logs that are cut: a commit does not do both to one. */
   readonly replaced: Set<string>
   readonly cut: Set<string>
+  /** Logs that are not cut ahead of this commit. */
+  readonly pinned: Set<string>
   bytes: number
   count: number
   /** Operations that are added when nothing else will be, by the part that adds them. */
@@ -234,6 +236,11 @@ export class ShardWriter {
     const staged = this.#stage(log.length, ({ replaced }) => replaced.has(log))
     staged.cut.add(log)
     staged.operations.push({ kind: 'trim', log, beforeOffset })
+  }
+
+  /** Records of the log are wanted unless this commit is stored, so full storage does not cut it ahead. Within `batch`. */
+  pin(log: string): void {
+    this.#stage(0).pinned.add(log)
   }
 
   /** The log is gone and begins at 0 again, records staged just before included. */
@@ -480,6 +487,7 @@ export class ShardWriter {
     }
     // A range that is to be replaced must still be there in its turn.
     for (const { replaced } of this.#queue) for (const log of replaced) cuts.delete(log)
+    for (const { pinned } of this.#queue) for (const log of pinned) cuts.delete(log)
     return [...cuts.values()]
   }
 
@@ -536,6 +544,7 @@ function newStaged(): Staged {
     appends: new Map(),
     replaced: new Set(),
     cut: new Set(),
+    pinned: new Set(),
     bytes: 0,
     count: 0,
     late: new Map(),

@@ -552,11 +552,17 @@ export class PriorityLog {
     const value = encodeRecordBatch([record], { baseOffset: 0, leaderEpoch: 0 })
     this.#additions.push({ kind: 'put', key, value })
     this.#options.writer.countLate(value.length)
+    this.pin()
     this.change(entry)
     this.#keeping.set(entry.offset, record)
     this.#options.writer.onCommit(() => {
       if (this.#keeping.get(entry.offset) === record) this.#keeping.delete(entry.offset)
     })
+  }
+
+  /** The log keeps its records until this change is stored. Within a transaction. */
+  pin(): void {
+    this.#options.writer.pin(this.log)
   }
 
   /** The message has other headers from now on. Within a transaction, unless it is in memory only. */

@@ -775,8 +775,10 @@ export class Queue {
       isDecided =
         this.#hasStored(name) ||
         !(isOvertaken || settlements.some(({ receipt }) => this.#isOvertaken(receipt)))
-      if (isDecided) stage()
-      return isDecided && this.#claim(name, settlements.length)
+      if (!isDecided) return false
+      stage()
+      for (const lane of this.store.lanes) lane.pin()
+      return this.#claim(name, settlements.length)
     })
     return isDecided
   }
