@@ -33,7 +33,7 @@ import {
   type Sections,
   sectionsOf,
 } from './codec/message.ts'
-import { type Value, writeValue } from './codec/values.ts'
+import { VALUES_MAX, type Value, writeValue } from './codec/values.ts'
 import { type CompositeOf, type Fields, Section } from './packets.ts'
 
 /** The protocol's name in messages that carry its sections verbatim. */
@@ -81,7 +81,8 @@ export class SentMessage {
 
   /** Throws DecodeError, as `applicationProperties` does. */
   get annotations(): Fields {
-    this.#annotations ??= mapIn(this.bytes, this.sections.messageAnnotations)
+    // A dead letter gets more annotations, and must stay readable with them.
+    this.#annotations ??= mapIn(this.bytes, this.sections.messageAnnotations, VALUES_MAX / 4)
     return this.#annotations
   }
 
@@ -530,7 +531,12 @@ export interface DeliveredFrom {
 }
 
 export function deliveryOf(message: Received, by: DeliveredFrom): Pieces {
-  if (!by.isStream) return trustedDelivery(message, by)
+  try {
+    if (!by.isStream) return trustedDelivery(message, by)
+  } catch (error) {
+    // Brokers before have stored sections with any number of values.
+    if (!(error instanceof DecodeError)) throw error
+  }
   return readUntrusted(message.record, (record) => {
     const pieces = trustedDelivery({ ...message, record }, by)
     if (headerOf(record, NATIVE) !== undefined) checkNative(record, pieces)
@@ -631,7 +637,12 @@ function leftAnnotations(record: Received['record']): Fields {
   const encoded = textHeader(record, HEADER.leftAnnotations)
   if (encoded === undefined) return NOTHING_LEFT
   const section = Buffer.from(encoded, 'base64')
-  return mapIn(section, { start: 0, end: section.length })
+  try {
+    return mapIn(section, { start: 0, end: section.length })
+  } catch {
+    // Several consumers together may have left too many values, which must not hold the message up.
+    return NOTHING_LEFT
+  }
 }
 
 /** A header with the annotations that consumers have left, and one leaves now. Names without `x-` are for clients. */

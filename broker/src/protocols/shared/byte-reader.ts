@@ -19,6 +19,8 @@ export class ByteReader {
   position = 0
   /** Index in `bytes` just after the last byte that may be read. */
   end = 0
+  /** A codec counts here the values that it has made of the input, if it bounds them. */
+  values = 0
 
   constructor(bytes: Buffer = EMPTY) {
     this.bytes = bytes
@@ -29,6 +31,7 @@ export class ByteReader {
   reset(bytes: Buffer, start: number): this {
     this.bytes = bytes
     this.position = start
+    this.values = 0
     this.end = bytes.length
     return this
   }

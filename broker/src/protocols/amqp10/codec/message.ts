@@ -7,7 +7,7 @@ import { type CompositeOf, type Fields, Section } from '../packets.ts'
 import { expectComposite, fieldsOf, readComposite, readDescriptor } from './composites.ts'
 import { DecodeError } from './decode-error.ts'
 import { LastDecoded } from './last-decoded.ts'
-import { readValue, skipValue } from './values.ts'
+import { countValues, readValue, skipValue } from './values.ts'
 
 /** From one byte of the message to another. */
 export interface Span {
@@ -49,6 +49,7 @@ export function sectionsOf(message: Buffer): Sections {
       }
       if (code < kind) throw new DisorderError('sections in disorder')
       kind = code
+      countValues(reader, 1)
       skipValue(reader)
       const span = { start, end: reader.position }
       if (isBody) {
@@ -96,6 +97,7 @@ export function inOrder(message: Buffer): Buffer {
   while (reader.remaining > 0) {
     const start = reader.position
     const code = readDescriptor(reader)
+    countValues(reader, 1)
     skipValue(reader)
     sections.push({ code, bytes: message.subarray(start, reader.position) })
   }
@@ -127,10 +129,11 @@ export function propertiesIn(message: Buffer, span: Span | undefined): Composite
 /** JMS gives each message annotations, which say the kind of its body and of its destination. */
 const lastAnnotations = new LastDecoded<Fields>()
 
-/** Annotations, or properties of the application. */
-export function mapIn(message: Buffer, span: Span | undefined): Fields {
+/** Annotations, or properties of the application. `spare`: so many more values must still fit. */
+export function mapIn(message: Buffer, span: Span | undefined, spare = 0): Fields {
   if (span === undefined) return NO_FIELDS
   const reader = at(message, span)
+  countValues(reader, spare)
   try {
     if (readDescriptor(reader) !== Section.messageAnnotations) return fieldsOf(readValue(reader))
     const start = reader.position

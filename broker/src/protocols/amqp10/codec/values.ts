@@ -45,8 +45,18 @@ export type Value = { [T in ValueType]: ValueOf<T> }[ValueType]
 const DEPTH_MAX = 32
 /** Elements of an array that take no bytes each. */
 const EMPTY_ELEMENTS_MAX = 1_024
+/** Items of all lists, maps and arrays in a frame or a section: each becomes an object, however few its bytes are. */
+export const VALUES_MAX = 131_072
+/** An element without bytes counts for so many, or a tiny frame could have them all. */
+const EMPTY_ELEMENT_VALUES = 64
 
 const NULL: Value = { type: 'null', value: null }
+
+/** Is called before the values are made. Throws DecodeError. */
+export function countValues(reader: ByteReader, count: number): void {
+  reader.values += count
+  if (reader.values > VALUES_MAX) throw new DecodeError('there are too many values')
+}
 
 /** Throws DecodeError, and ShortInputError where the bytes end within the value. */
 export function readValue(reader: ByteReader, depth = 0): Value {
@@ -59,6 +69,7 @@ function readAs(reader: ByteReader, code: number, depth: number): Value {
   if (read !== undefined) return read(reader)
   switch (code) {
     case 0x00: {
+      countValues(reader, 1)
       const descriptor = readValue(reader, depth + 1)
       return { type: 'described', value: { descriptor, value: readValue(reader, depth + 1) } }
     }
@@ -161,6 +172,7 @@ function readItems(reader: ByteReader, isShort: boolean, depth: number): Value[]
   const { count, end } = readHead(reader, isShort)
   // Each takes a byte at least.
   if (count > end - reader.position) throw new DecodeError('a value has fewer items than it says')
+  countValues(reader, count)
   const items: Value[] = []
   for (let at = 0; at < count; at++) items.push(readValue(reader, depth + 1))
   if (reader.position !== end) throw new DecodeError('a value does not end where it says')
@@ -181,8 +193,10 @@ function readArray(reader: ByteReader, isShort: boolean, depth: number): Value[]
   const code = reader.uint8()
   const descriptor = code === 0 ? readValue(reader, depth + 1) : undefined
   const inner = descriptor === undefined ? code : reader.uint8()
-  const most = inner >= 0x40 && inner < 0x50 ? EMPTY_ELEMENTS_MAX : end - reader.position
+  const isEmpty = inner >= 0x40 && inner < 0x50
+  const most = isEmpty ? EMPTY_ELEMENTS_MAX : end - reader.position
   if (count > most) throw new DecodeError('an array has fewer elements than it says')
+  countValues(reader, isEmpty ? count * EMPTY_ELEMENT_VALUES : count)
   const items: Value[] = []
   for (let at = 0; at < count; at++) {
     const value = readAs(reader, inner, depth + 1)
