@@ -4,6 +4,8 @@ import { Duplex } from 'node:stream'
 export class MemoryStream extends Duplex {
   readonly #onBytes: (bytes: Buffer) => void
   isOver = false
+  /** Writes that wait for the client; undefined: it reads. */
+  #stalled: (() => void)[] | undefined
 
   /** `onBytes`: what the server sends. */
   constructor(onBytes: (bytes: Buffer) => void) {
@@ -26,9 +28,23 @@ export class MemoryStream extends Duplex {
     this.destroy()
   }
 
+  /** The client reads nothing until the returned function is called. */
+  stall(): () => void {
+    const stalled: (() => void)[] = []
+    this.#stalled = stalled
+    return () => {
+      this.#stalled = undefined
+      for (const write of stalled) write()
+    }
+  }
+
   override _read(): void {}
 
-  override _write(chunk: Buffer, _encoding: string, done: () => void): void {
+  override _write(chunk: Buffer, encoding: string, done: () => void): void {
+    if (this.#stalled !== undefined) {
+      this.#stalled.push(() => this._write(chunk, encoding, done))
+      return
+    }
     this.#onBytes(chunk)
     done()
   }

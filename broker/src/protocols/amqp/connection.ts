@@ -4,6 +4,7 @@ import { BareSocket, type Taker } from '@robust/proto/node-internals'
 import { afterAnswers } from '../shared/last-answers.ts'
 import type { Peer } from '../shared/listener.ts'
 import { Outbox } from '../shared/outbox.ts'
+import { Turns, UnreadAnswers } from '../shared/pacing.ts'
 import type { ConnectedClient } from '../shared/protocol-server.ts'
 import type { AmqpError } from './codec/amqp-error.ts'
 import { HEARTBEAT } from './codec/content.ts'
@@ -11,7 +12,15 @@ import { FrameReader } from './codec/frame-reader.ts'
 import { OUR_HEADER, PROTOCOL_HEADER_BYTES, spokenBy } from './codec/protocol-header.ts'
 import { greet } from './handlers/connection.ts'
 import { ClientIdentity } from './identity.ts'
-import { FRAME_BYTES_MAX, HANDSHAKE_MS, LINGER_MS, MEMORY_WAIT_MS } from './limits.ts'
+import {
+  FRAME_BYTES_MAX,
+  HANDSHAKE_MS,
+  LINGER_MS,
+  MEMORY_WAIT_MS,
+  PENDING_BYTES_MAX,
+  TURN_MS,
+  UNREAD_BYTES_MAX,
+} from './limits.ts'
 import { detailsOf } from './management/connection-details.ts'
 import type { AmqpServices } from './services.ts'
 import { AmqpSession, Held, type Transport } from './session.ts'
@@ -24,7 +33,7 @@ export interface AmqpConnectionOptions {
 }
 
 /** Why it is not read, besides what the session says. */
-const Paused = { slow: 256, memory: 512, leaving: 1_024 } as const
+const Paused = { slow: 256, memory: 512, leaving: 1_024, turn: 2_048, unread: 4_096 } as const
 
 export class AmqpConnection implements Transport, Taker {
   readonly id: string
@@ -33,11 +42,16 @@ export class AmqpConnection implements Transport, Taker {
   readonly #options: AmqpConnectionOptions
   readonly #socket: Duplex | BareSocket
   readonly #reader: FrameReader
+  readonly #turns: Turns
+  readonly #unread: UnreadAnswers
   readonly #beganAtMs: number
   readonly #connectedAtMs: number
   /** The first bytes, until it is known what the client speaks; undefined: it is. */
   #header: Buffer | undefined = Buffer.alloc(0)
   #held = 0
+  /** Messages that the client's rate was charged with. */
+  #messagesSpent = 0
+  #isUnreadable = false
   #heartbeatMs = 0
   #readAtMs: number
   #writtenAtMs: number
@@ -66,9 +80,19 @@ export class AmqpConnection implements Transport, Taker {
     this.#writtenAtMs = this.#beganAtMs
     this.#connectedAtMs = clock.wallMs()
     this.outbox = new Outbox(this.#socket)
+    this.#turns = new Turns({ clock, turnMs: TURN_MS, rest: (on) => this.hold(Paused.turn, on) })
+    this.#unread = new UnreadAnswers({
+      outbox: this.outbox,
+      behindBytes: PENDING_BYTES_MAX,
+      bytesMax: UNREAD_BYTES_MAX,
+      hold: (on) => this.hold(Paused.unread, on),
+    })
     const identity = new ClientIdentity({ ...doors, id: this.id, listenerName, peer })
     this.session = new AmqpSession(this.id, { services, transport: this, identity })
-    this.#reader = new FrameReader(FRAME_BYTES_MAX, (frame) => this.session.frame(frame))
+    this.#reader = new FrameReader(FRAME_BYTES_MAX, (frame) => {
+      this.session.frame(frame)
+      this.#turns.frame()
+    })
     this.#listen()
   }
 
@@ -110,10 +134,10 @@ export class AmqpConnection implements Transport, Taker {
       this.#identify(chunk)
       return
     }
-    const before = this.session.messagesIn
-    this.#read(chunk)
+    this.#read(() => this.#reader.push(chunk))
     const { admission } = this.#options.services.doors
-    const messages = this.session.messagesIn - before
+    const messages = this.session.messagesIn - this.#messagesSpent
+    this.#messagesSpent += messages
     const owedMs = this.session.identity.spend({ messages, bytes: chunk.length })
     if (messages === 0) return
     if (owedMs > 0) this.pauseReading(owedMs)
@@ -142,7 +166,7 @@ export class AmqpConnection implements Transport, Taker {
       return
     }
     greet(this.session)
-    if (begun.length > PROTOCOL_HEADER_BYTES) this.#read(begun.subarray(PROTOCOL_HEADER_BYTES))
+    this.#read(() => this.#reader.push(begun.subarray(PROTOCOL_HEADER_BYTES)))
   }
 
   /** True: the socket is another protocol's, and this connection is over. */
@@ -164,38 +188,36 @@ export class AmqpConnection implements Transport, Taker {
     return true
   }
 
-  #read(chunk: Buffer): void {
+  #read(run: () => void): void {
+    if (this.#isUnreadable) return
+    this.#turns.begin()
     try {
-      this.#reader.push(chunk)
+      run()
+      this.#turns.count()
     } catch (error) {
-      this.#unreadable(error)
+      // The reader cannot tell where the next frame begins, so the rest is dropped.
+      this.#isUnreadable = true
+      this.session.fail(error)
     }
-  }
-
-  /** After an unreadable frame the reader cannot tell where the next one begins. */
-  #unreadable(error: unknown): void {
-    this.session.fail(error)
-    this.#reader.paused = true
   }
 
   hold(cause: number, on: boolean): void {
     const before = this.#held
     this.#held = on ? before | cause : before & ~cause
     if (this.#isClosed || this.#held === before) return
-    // Frames that were read already are handled, unless they must wait for an answer.
-    const waits = (this.#held & (Held.handshake | Held.waiting | Held.blocked)) !== 0
-    if (!waits && this.#reader.paused) {
-      try {
-        this.#reader.resume()
-      } catch (error) {
-        this.#unreadable(error)
-      }
-    } else this.#reader.paused = waits
+    // Frames that were read already are handled, unless they must wait for an answer or for their turn.
+    const waits = (this.#held & (Held.handshake | Held.waiting | Held.blocked | Paused.turn)) !== 0
+    if (!waits && this.#reader.paused) this.#read(() => this.#reader.resume())
+    else this.#reader.paused = waits
     if (this.#held === 0) {
       // Nothing was read for a while: the client's silence says nothing.
       this.#isActive = true
       this.#socket.resume()
     } else this.#socket.pause()
+  }
+
+  answered(bytes: number): void {
+    this.#unread.add(bytes)
   }
 
   pauseReading(ms: number): void {
@@ -239,6 +261,7 @@ export class AmqpConnection implements Transport, Taker {
       this.session.finish()
       return
     }
+    this.#unread.check()
     this.session.check(nowMs)
     this.#beat(nowMs)
   }
@@ -265,6 +288,7 @@ export class AmqpConnection implements Transport, Taker {
 
   /** The kernel has taken what it did not take at once. */
   drained(): void {
+    this.#unread.check()
     this.session.drained()
   }
 
@@ -283,6 +307,11 @@ export class AmqpConnection implements Transport, Taker {
 
   /** The socket has ended. */
   lost(): void {
+    if (this.#turns.isResting) {
+      // A stream tells of its end even while it is paused, and the last frames may be messages.
+      this.#options.services.clock.defer(() => this.lost())
+      return
+    }
     clearTimeout(this.#linger)
     this.session.finish()
     this.#socket.destroy()

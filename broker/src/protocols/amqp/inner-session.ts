@@ -50,6 +50,7 @@ export function openInnerSession(
   const transport = {
     outbox: new Outbox(socket),
     hold: () => undefined,
+    answered: () => undefined,
     pauseReading: () => undefined,
     agreed: () => undefined,
     close: onClose,

@@ -48,3 +48,9 @@ export const MEMORY_WAIT_MS = 100
 /** A client that does not acknowledge a message for so long is taken to be stuck, ms; looked at this often. */
 export const ACKNOWLEDGE_MS = 1_800_000
 export const ACKNOWLEDGE_CHECK_MS = 60_000
+
+/** Frames of one connection are handled for so long, and then others have their turn, ms. */
+export const TURN_MS = 20
+
+/** Answers to a client that is behind take at most so much memory; then it is not read. */
+export const UNREAD_BYTES_MAX = 64 * 1_048_576

@@ -40,6 +40,8 @@ export interface Transport {
   readonly outbox: Outbox
   /** Reads when nothing holds it back any more. */
   hold(cause: number, on: boolean): void
+  /** A frame that is no message was put in the outbox. */
+  answered(bytes: number): void
   /** Publishers are to be read slower. */
   pauseReading(ms: number): void
   agreed(frameBytesMax: number, heartbeatSeconds: number): void
@@ -133,6 +135,7 @@ export class AmqpSession {
   send<N extends MethodName>(channel: number, method: MethodOf<N>): void {
     const frame = encodeMethod(channel, method)
     this.transport.outbox.slice(frame, 0, frame.length)
+    this.transport.answered(frame.length)
   }
 
   frame(view: FrameView): void {

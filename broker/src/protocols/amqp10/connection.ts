@@ -5,6 +5,7 @@ import type { Timer } from '../../core/ports/clock.ts'
 import type { Arrival } from '../shared/hand-over.ts'
 import { afterAnswers } from '../shared/last-answers.ts'
 import { Outbox } from '../shared/outbox.ts'
+import { Turns, UnreadAnswers } from '../shared/pacing.ts'
 import type { ConnectedClient } from '../shared/protocol-server.ts'
 import { FrameReader } from './codec/frame-reader.ts'
 import { Endpoint, type Transport } from './endpoint.ts'
@@ -17,6 +18,9 @@ import {
   IDLE_MS,
   LINGER_MS,
   MEMORY_WAIT_MS,
+  PENDING_BYTES_MAX,
+  TURN_MS,
+  UNREAD_BYTES_MAX,
 } from './limits.ts'
 import type { Amqp10Services } from './services.ts'
 
@@ -30,7 +34,7 @@ export interface ConnectionOptions {
 const EMPTY_FRAME = Buffer.of(0, 0, 0, 8, 2, 0, 0, 0)
 
 /** Why it is not read. */
-const Paused = { answer: 1, slow: 2, memory: 4, leaving: 8 } as const
+const Paused = { answer: 1, slow: 2, memory: 4, leaving: 8, turn: 16, unread: 32 } as const
 
 export class Amqp10Connection implements Transport, Taker {
   readonly id: string
@@ -39,9 +43,14 @@ export class Amqp10Connection implements Transport, Taker {
   readonly #options: ConnectionOptions
   readonly #socket: Duplex | BareSocket
   readonly #reader: FrameReader
+  readonly #turns: Turns
+  readonly #unread: UnreadAnswers
   readonly #beganAtMs: number
   readonly #connectedAtMs: number
   #held = 0
+  /** Messages that the client's rate was charged with. */
+  #messagesSpent = 0
+  #isUnreadable = false
   /** The client wants to hear of us in this time. */
   #heartbeatMs = 0
   #readAtMs: number
@@ -62,9 +71,22 @@ export class Amqp10Connection implements Transport, Taker {
     this.#readAtMs = this.#beganAtMs
     this.#connectedAtMs = clock.wallMs()
     this.outbox = new Outbox(this.#socket)
+    this.#turns = new Turns({ clock, turnMs: TURN_MS, rest: (on) => this.#wait(Paused.turn, on) })
+    this.#unread = new UnreadAnswers({
+      outbox: this.outbox,
+      behindBytes: PENDING_BYTES_MAX,
+      bytesMax: UNREAD_BYTES_MAX,
+      hold: (on) => this.#hold(Paused.unread, on),
+    })
     const identity = new ClientIdentity({ ...doors, id: this.id, listenerName, peer })
     this.endpoint = new Endpoint(this.id, { services, transport: this, identity, listenerName })
-    this.#reader = new FrameReader(FRAME_BYTES_MAX, this.endpoint)
+    this.#reader = new FrameReader(FRAME_BYTES_MAX, {
+      header: (bytes) => this.endpoint.header(bytes),
+      frame: (view) => {
+        this.endpoint.frame(view)
+        this.#turns.frame()
+      },
+    })
   }
 
   /** Takes what the client has said already, and what comes. */
@@ -103,10 +125,10 @@ export class Amqp10Connection implements Transport, Taker {
     if (this.#isClosed) return
     this.bytesRead += chunk.length
     this.#isActive = true
-    const before = this.endpoint.messagesIn
     this.#read(() => this.#reader.push(chunk))
     const { admission } = this.#options.services.doors
-    const messages = this.endpoint.messagesIn - before
+    const messages = this.endpoint.messagesIn - this.#messagesSpent
+    this.#messagesSpent += messages
     const owedMs = this.endpoint.identity.spend({ messages, bytes: chunk.length })
     if (messages === 0) return
     if (owedMs > 0) this.pauseReading(owedMs)
@@ -114,12 +136,15 @@ export class Amqp10Connection implements Transport, Taker {
   }
 
   #read(run: () => void): void {
+    if (this.#isUnreadable) return
+    this.#turns.begin()
     try {
       run()
+      this.#turns.count()
     } catch (error) {
-      // The reader cannot tell where the next frame begins.
+      // The reader cannot tell where the next frame begins, so the rest is dropped.
+      this.#isUnreadable = true
       this.endpoint.fail(error)
-      this.#reader.paused = true
     }
   }
 
@@ -128,9 +153,18 @@ export class Amqp10Connection implements Transport, Taker {
   }
 
   wait(on: boolean): void {
-    this.#hold(Paused.answer, on)
-    if (on) this.#reader.paused = true
+    this.#wait(Paused.answer, on)
+  }
+
+  /** Frames that were read already wait too. */
+  #wait(cause: number, on: boolean): void {
+    this.#hold(cause, on)
+    if ((this.#held & (Paused.answer | Paused.turn)) !== 0) this.#reader.paused = true
     else this.#read(() => this.#reader.resume())
+  }
+
+  answered(bytes: number): void {
+    this.#unread.add(bytes)
   }
 
   pauseReading(ms: number): void {
@@ -200,6 +234,7 @@ export class Amqp10Connection implements Transport, Taker {
       this.endpoint.finish()
       return
     }
+    this.#unread.check()
     this.endpoint.check()
     this.#listen(nowMs)
   }
@@ -218,6 +253,7 @@ export class Amqp10Connection implements Transport, Taker {
 
   /** The kernel has taken what it did not take at once. */
   drained(): void {
+    this.#unread.check()
     this.endpoint.drained()
   }
 
@@ -237,6 +273,11 @@ export class Amqp10Connection implements Transport, Taker {
 
   /** The socket has ended. */
   lost(): void {
+    if (this.#turns.isResting) {
+      // A stream tells of its end even while it is paused, and the last frames may be messages.
+      this.#options.services.clock.defer(() => this.lost())
+      return
+    }
     clearTimeout(this.#linger)
     this.endpoint.finish()
     this.#socket.destroy()

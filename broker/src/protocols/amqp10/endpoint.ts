@@ -46,6 +46,8 @@ export interface Transport {
   expectHeader(): void
   /** Nothing is handled until an answer is known. */
   wait(on: boolean): void
+  /** A frame that is no message was put in the outbox. */
+  answered(bytes: number): void
   /** Publishers are to be read slower. */
   pauseReading(ms: number): void
   /** The client wants to hear of us in this time, ms; 0: never. */
@@ -148,6 +150,7 @@ export class Endpoint implements FrameTaker {
     frame[5] = type
     frame.writeUInt16BE(channel, 6)
     this.transport.outbox.slice(frame, 0, frame.length)
+    this.transport.answered(frame.length)
     return true
   }
 

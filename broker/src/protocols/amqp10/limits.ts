@@ -52,3 +52,9 @@ export const KEPT_MS_MAX = 60_000
 
 /** Messages of a queue that are looked at together for a browser. */
 export const BROWSED_AT_ONCE = 100
+
+/** Frames of one connection are handled for so long, and then others have their turn, ms. */
+export const TURN_MS = 20
+
+/** Answers to a client that is behind take at most so much memory; then it is not read. */
+export const UNREAD_BYTES_MAX = 64 * 1_048_576
