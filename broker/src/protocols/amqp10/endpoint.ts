@@ -472,6 +472,9 @@ export class Endpoint implements FrameTaker {
   drained(): void {
     if (!this.#isBehind || this.transport.outbox.pendingBytes > PENDING_BYTES_MAX) return
     this.#isBehind = false
+    for (const session of this.#sessions.values()) session.goOn()
+    // The messages that have waited may have filled the socket again.
+    if (this.#isBehind) return
     for (const session of this.#sessions.values()) session.pause(false)
   }
 

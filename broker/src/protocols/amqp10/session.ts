@@ -1,6 +1,6 @@
 /**
  * A session: the windows of both sides, its links, and deliveries by their numbers until they are settled. It waits for
- * nothing but the client's window. [AMQP 1.0 section 2.5]
+ * nothing but the client's window and its socket. [AMQP 1.0 section 2.5]
  */
 import { PagedMap } from '../../core/queues/consuming.ts'
 import type { Received } from '../../core/queues/queue-requests.ts'
@@ -10,7 +10,7 @@ import type { Endpoint } from './endpoint.ts'
 import { Amqp10Error, asAmqp10Error } from './errors.ts'
 import { attachLink } from './handlers/attach.ts'
 import { settleFor } from './handlers/disposition.ts'
-import { FRAME_BYTES_MAX, HANDLE_MAX, WINDOW_FRAMES } from './limits.ts'
+import { FRAME_BYTES_MAX, HANDLE_MAX, UNSENT_BYTES_MAX, WINDOW_FRAMES } from './limits.ts'
 import type { Link } from './link.ts'
 import type { Pieces } from './mapping.ts'
 import { type Composite, type CompositeOf, Role } from './packets.ts'
@@ -63,7 +63,7 @@ export class Session {
   #nextDeliveryId = 0
   /** Frames that the client still takes. */
   #remoteWindow: number
-  /** Messages, and what is to happen behind them, that wait for the client's window. */
+  /** Messages, and what is to happen behind them, that wait for the client's window or its socket. */
   #waiting: (Outgoing | (() => void))[] = []
   /** Accepted messages in a row that the client was not told of yet. */
   #accepted: { first: number; last: number; state: Composite } | undefined
@@ -172,7 +172,7 @@ export class Session {
     // [AMQP 1.0 section 2.5.6]
     const left = (nextIncomingId + incomingWindow - this.#nextOutgoingId) | 0
     this.#remoteWindow = incomingWindow > 0x7fff_ffff ? incomingWindow : Math.max(0, left)
-    this.#goOn()
+    this.goOn()
     if (handle !== undefined) this.#link(handle).flow(flow)
     else if (echo === true) this.flow()
   }
@@ -203,7 +203,7 @@ export class Session {
       if (next.deliveryId === undefined && next.delivery) unsent.push(next.delivery.message)
       return false
     })
-    if (!this.#isEnded) this.#goOn()
+    if (!this.#isEnded) this.goOn()
     return unsent
   }
 
@@ -213,7 +213,8 @@ export class Session {
     else run()
   }
 
-  #goOn(): void {
+  /** Writes the messages that wait, as far as the client takes them. */
+  goOn(): void {
     if (this.#waiting.length === 0) return
     const waiting = this.#waiting
     this.#waiting = []
@@ -226,10 +227,15 @@ export class Session {
     }
   }
 
-  /** False: the client's window is used up, and some of the message is left. */
+  /** False: the client's window is used up or its socket is full, and some of the message is left. */
   #write(outgoing: Outgoing): boolean {
     const { frameBytesMax, transport } = this.endpoint
     if (this.#remoteWindow <= 0) return false
+    // Many links may have one message, and each frame is a copy.
+    if (transport.outbox.pendingBytes > UNSENT_BYTES_MAX) {
+      this.endpoint.sent()
+      return false
+    }
     if (outgoing.deliveryId === undefined) {
       outgoing.deliveryId = this.#nextDeliveryId
       this.#nextDeliveryId = (this.#nextDeliveryId + 1) >>> 0
@@ -248,7 +254,6 @@ export class Session {
     const most = Math.min(frameBytesMax, FRAME_BYTES_MAX) - headBytes
     let length = 0
     for (const piece of outgoing.pieces) length += piece.length
-    if (length > most) outgoing.pieces = [Buffer.concat(outgoing.pieces)]
     do {
       if (this.#remoteWindow <= 0) return false
       this.#remoteWindow--
@@ -258,11 +263,9 @@ export class Session {
       frame.frameBytes = headBytes + partBytes
       const { buffer, at } = transport.outbox.reserve(frame.frameBytes)
       let into = writeTransferHead(buffer, at, frame)
-      if (frame.more) {
-        const [whole = NO_BYTES] = outgoing.pieces
-        whole.copy(buffer, into, 0, partBytes)
-        outgoing.pieces = [whole.subarray(partBytes)]
-      } else {
+      if (frame.more)
+        outgoing.pieces = fill(buffer.subarray(into, into + partBytes), outgoing.pieces)
+      else {
         for (const piece of outgoing.pieces) {
           buffer.set(piece, into)
           into += piece.length
@@ -331,4 +334,16 @@ export class Session {
     this.links.clear()
     this.unsettled.clear()
   }
+}
+
+/** Fills the target with the first bytes of the pieces, and returns the rest without copying it. */
+function fill(target: Buffer, pieces: Pieces): Pieces {
+  const rest: Buffer[] = []
+  let at = 0
+  for (const piece of pieces) {
+    const copied = piece.copy(target, at)
+    at += copied
+    if (copied < piece.length) rest.push(piece.subarray(copied))
+  }
+  return rest
 }
