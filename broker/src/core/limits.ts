@@ -90,3 +90,6 @@ export const MESSAGE_BYTES_MAX = 48 * 1024 * 1024
 
 /** Partitions of groups that share them, in memory. Beyond this many, those that nobody uses are forgotten. */
 export const SHARES_KEPT_MAX = 10_000
+
+/** Reads of streams and browsers that a connection has under way; as many more may wait for new records. */
+export const READS_AT_ONCE = 8

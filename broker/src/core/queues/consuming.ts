@@ -6,6 +6,7 @@
 import type { LogPosition } from '../topics/log-reading.ts'
 import type { HeldMessage } from './consume-requests.ts'
 import type { Received } from './queue-requests.ts'
+import type { ReadTurns } from './read-turns.ts'
 import type { NewHeaders, SettlementAction } from './receipt.ts'
 
 export interface ConsumeOptions {
@@ -34,6 +35,8 @@ export interface ConsumeOptions {
   readonly keptMs?: number
   /** The beginning in a stream; undefined: with what comes from now on. Queues do not know it. */
   readonly from?: LogPosition
+  /** The turns of its connection, in which a stream is read. Queues do not know them. */
+  readonly turns?: ReadTurns
   /** Messages of a stream that it wants; undefined: all. Queues do not know it. */
   readonly matches?: (record: Received['record']) => boolean
   /**
@@ -73,6 +76,11 @@ export function actionOf(outcome: ConsumerOutcome): SettlementAction {
   const plain = outcome.failed ? ACTIONS.failed : ACTIONS.released
   const { delayMs = plain.delayMs } = outcome
   return headers === undefined && delayMs === plain.delayMs ? plain : { ...plain, delayMs, headers }
+}
+
+/** A stream's message needs no content to be settled, and each consumer would keep a copy of its own until then. */
+export function withoutContent(message: Received): Received {
+  return { ...message, record: { ...message.record, key: null, value: null, headers: [] } }
 }
 
 export interface Drained {
@@ -119,3 +127,4 @@ export interface Consuming {
 
 /** Protocols keep their unsettled deliveries in it, by delivery tag. */
 export { PagedMap } from '@robust/storage-adapters'
+export { ReadTurns } from './read-turns.ts'

@@ -8,13 +8,14 @@ import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { ConsumerProbe } from '../../testing/consumer-probe.ts'
 import { CoreCluster, type CoreNode, messageTo } from '../../testing/core-cluster.ts'
 import { batchOf, misnumbered, unopenable } from '../../testing/log-fixtures.ts'
-import { settle } from '../../testing/virtual-clock.ts'
+import { eventually, settle } from '../../testing/virtual-clock.ts'
+import { READS_AT_ONCE } from '../limits.ts'
 import { toKeyedRecord } from '../record.ts'
 import { shardOf } from '../shard-hash.ts'
 import { qualified } from '../tenants.ts'
 import { StreamReader } from '../topics/stream-reader.ts'
 import { partitionOf } from '../topics/topic.ts'
-import type { ConsumeOptions } from './consuming.ts'
+import { type ConsumeOptions, ReadTurns } from './consuming.ts'
 import { textHeader } from './headers.ts'
 import { DEFAULT_TENANT } from './queue-key.ts'
 
@@ -166,4 +167,29 @@ test("topics of another tenant keep nothing of the usual one's addresses", async
   if (topic === undefined) throw new Error('a stream has no topic')
   cluster.topics.set({ ...topic, tenant: 'other', id: 'other', address: qualified('other', 's') })
   expect(cluster.topics.match('s')).toEqual([topic])
+})
+
+test('few consumers of a connection read at once, and the others when the client has room', async () => {
+  const probes: ConsumerProbe[] = []
+  const got = () => probes.flatMap(gotBy)
+  let room = 1
+  const turns = new ReadTurns(cluster.clock, () => got().length >= room)
+  for (let at = 0; at < 40; at++) probes.push(await read(a, { turns }))
+  await publish(a, 'one')
+  await settle()
+  expect(got().length).toBeLessThanOrEqual(2 * READS_AT_ONCE)
+  room = 1_000
+  turns.goOn()
+  await publish(a, 'two')
+  await eventually(() => got().length >= 80)
+  for (const probe of probes) expect(gotBy(probe)).toEqual(['0 one', '1 two'])
+})
+
+test('a drain in a pause passes over no message', async () => {
+  const probe = await read(a, { credit: 0 })
+  probe.consumer.pause()
+  await publish(a, 'x'.repeat(300_000), 'y'.repeat(300_000), 'z')
+  probe.consumer.addCredit(10)
+  await probe.consumer.drain()
+  expect(probe.messages.map(({ sequence }) => sequence)).toEqual([0, 1, 2])
 })

@@ -13,6 +13,7 @@ import { HEADER, headerOf, readUntrusted } from './headers.ts'
 import { queueKey } from './queue-key.ts'
 import type { Received } from './queue-requests.ts'
 import type { KnownQueue } from './queues.ts'
+import { ReadTurns } from './read-turns.ts'
 
 export interface StreamConsumerOptions {
   readonly queue: KnownQueue
@@ -28,12 +29,16 @@ const NO_RECEIPT = { level: 0, lease: { epoch: 0, number: 0 } }
 
 export class StreamConsumer implements QueueConsumer {
   readonly #options: StreamConsumerOptions
+  readonly #turns: ReadTurns
   #credit: number
   #from: LogPosition
   /** Read, and not given out yet. */
   #records: readonly StoredRecord[] = []
   #at = 0
   #isPaused = false
+  #isDraining = false
+  /** The last read has left records in the stream. */
+  #hasMore = false
   #isClosed = false
   #reading: AbortController | undefined
   #retry: Timer | undefined
@@ -41,6 +46,7 @@ export class StreamConsumer implements QueueConsumer {
   constructor(options: StreamConsumerOptions) {
     const { credit, settled, needsCredit = false, from = { kind: 'end' } } = options.wanted
     this.#options = options
+    this.#turns = options.wanted.turns ?? new ReadTurns(options.clock, () => false)
     this.#credit = settled && !needsCredit ? Number.POSITIVE_INFINITY : credit
     this.#from = from
   }
@@ -81,16 +87,18 @@ export class StreamConsumer implements QueueConsumer {
     this.#run()
   }
 
-  /** All within the credit that is committed now. */
+  /** All within the credit that is committed now, also while it is paused. */
   async drain(): Promise<Drained> {
-    const { reader, queue } = this.#options
     this.#stopReading()
-    while (this.#credit > 0 && !this.#isClosed) {
+    this.#isDraining = true
+    try {
       this.#deliver()
-      if (this.#credit <= 0) break
-      const read = await reader.read(queue, { from: this.#from, bytesMax: READ_BYTES, waitMs: 0 })
-      if (read.nextOffset === read.firstOffset) break
-      this.#take(read.batches, read.nextOffset)
+      while (this.#credit > 0 && !this.#isClosed) {
+        await this.#turns.run(() => this.#fetch(0))
+        if (!this.#hasMore) break
+      }
+    } finally {
+      this.#isDraining = false
     }
     this.#credit = 0
     return { ready: this.#records.length - this.#at }
@@ -123,7 +131,7 @@ export class StreamConsumer implements QueueConsumer {
 
   #run(): void {
     this.#deliver()
-    const isDone = this.#credit <= 0 || this.#isPaused || this.#isClosed
+    const isDone = this.#credit <= 0 || this.#isPaused || this.#isDraining || this.#isClosed
     if (isDone || this.#reading !== undefined || this.#retry !== undefined) return
     const reading = new AbortController()
     this.#reading = reading
@@ -134,12 +142,37 @@ export class StreamConsumer implements QueueConsumer {
   }
 
   async #read(reading: AbortController): Promise<void> {
+    const { signal } = reading
+    await (this.#turns.poll(() => this.#fetch(WAIT_MS, signal)) ?? this.#readInTurn(signal))
+    if (this.#reading === reading) this.#reading = undefined
+  }
+
+  /** Waits for records without getting them, since all consumers of a connection may wait for the same. */
+  async #readInTurn(signal: AbortSignal): Promise<void> {
     const { reader, queue } = this.#options
-    const wanted = { from: this.#from, bytesMax: READ_BYTES, waitMs: WAIT_MS }
-    const { batches, nextOffset } = await reader.read(queue, wanted, reading.signal)
-    if (this.#reading !== reading) return
-    this.#reading = undefined
-    this.#take(batches, nextOffset)
+    if (!this.#hasMore)
+      await reader.read(queue, { from: this.#from, bytesMax: 0, waitMs: WAIT_MS }, signal)
+    await this.#turns.run(async () => {
+      if (!signal.aborted) await this.#fetch(0, signal)
+    })
+  }
+
+  async #fetch(waitMs: number, signal?: AbortSignal): Promise<void> {
+    if (this.#isClosed || this.#isHeldUp) return
+    const { reader, queue } = this.#options
+    const read = await reader.read(
+      queue,
+      { from: this.#from, bytesMax: READ_BYTES, waitMs },
+      signal,
+    )
+    if (signal?.aborted === true) return
+    this.#hasMore = read.firstOffset < read.nextOffset && read.nextOffset < read.endOffset
+    this.#take(read.batches, read.nextOffset)
+    this.#deliver()
+  }
+
+  get #isHeldUp(): boolean {
+    return this.#isPaused && !this.#isDraining
   }
 
   /** The shard moves, or the topic is gone, of which the queue hears as well. */
@@ -171,11 +204,16 @@ export class StreamConsumer implements QueueConsumer {
 
   #deliver(): void {
     const { matches, onMessage } = this.#options.wanted
-    while (this.#credit > 0 && !this.#isPaused && !this.#isClosed) {
+    while (this.#credit > 0 && !this.#isHeldUp && !this.#isClosed) {
       const stored = this.#records[this.#at]
       if (stored === undefined) return
       const record = withKeyHeader(stored)
       this.#at++
+      if (this.#at === this.#records.length) {
+        // A consumer without credit would keep them for ever.
+        this.#records = []
+        this.#at = 0
+      }
       if (matches !== undefined && !readUntrusted(record, matches)) continue
       this.#credit--
       onMessage(this.#received(record))

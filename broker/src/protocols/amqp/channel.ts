@@ -5,7 +5,7 @@
  *   open ── channel.close of the client ──► gone
  *   open ── an error ──► closing (all but the end of the handshake is ignored) ── close-ok ──► gone
  */
-import type { ConsumerOutcome } from '../../core/queues/consuming.ts'
+import { type ConsumerOutcome, withoutContent } from '../../core/queues/consuming.ts'
 import type { Received } from '../../core/queues/queue-requests.ts'
 import type { KnownQueue } from '../../core/queues/queues.ts'
 import { AmqpError } from './codec/amqp-error.ts'
@@ -351,7 +351,7 @@ export class Channel {
     const redelivered = message.deliveries > 1
     const deliveryTag = noAck
       ? unsettled.nextTag()
-      : unsettled.add(consumer, message, clock.nowMs())
+      : unsettled.add(consumer, stream ? withoutContent(message) : message, clock.nowMs())
     const { encodedTag: consumerTag } = consumer
     const deliver = { consumerTag, deliveryTag, redelivered, from, properties, body }
     writeDelivery(transport.outbox, deliver, { channel: id, frameBytesMax })

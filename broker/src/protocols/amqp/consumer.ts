@@ -60,7 +60,7 @@ export class Consumer implements Settler {
 
   /** Rejects with BrokerError. Nothing is sent before `begin`. */
   async open(): Promise<void> {
-    const { services, tenant } = this.#channel.session
+    const { services, tenant, reads } = this.#channel.session
     const { queue, exclusive, priority, stream } = this.options
     this.#credit = Math.min(this.#window, this.#allowed)
     this.#source = await services.consuming.consume({
@@ -75,6 +75,7 @@ export class Consumer implements Settler {
       priority,
       selector: undefined,
       ...stream,
+      turns: reads,
       onMessage: (message) => this.#take(message),
       onEnd: () => this.#ended(),
     })

@@ -56,6 +56,7 @@ export function openInnerSession(
     close: onClose,
   }
   const session = new AmqpSession(id, { services, transport, identity })
+  socket.on('drain', () => session.drained())
   const { name, access } = user
   const refusal = identity.enter({ kind: 'in', user: name, access, data: undefined })
   if (refusal !== undefined) throw new AmqpError('ACCESS_REFUSED', refusal)

@@ -54,3 +54,6 @@ export const TURN_MS = 20
 
 /** Answers to a client that is behind take at most so much memory; then it is not read. */
 export const UNREAD_BYTES_MAX = 64 * 1_048_576
+
+/** With so many bytes that wait for a socket, streams are not read, and `basic.get` and `basic.consume` wait. */
+export const UNSENT_BYTES_MAX = 32 * 1_048_576

@@ -8,6 +8,7 @@
 
 import type { Exchanges } from '../../core/exchanges/exchanges.ts'
 import { actingAs } from '../../core/ports/audit.ts'
+import { ReadTurns } from '../../core/queues/consuming.ts'
 import type { Queues } from '../../core/queues/queues.ts'
 import type { Access } from '../../security/access.ts'
 import type { Outbox } from '../shared/outbox.ts'
@@ -27,6 +28,7 @@ import {
   OWED_BYTES_MAX,
   OWED_MESSAGES_MAX,
   PENDING_BYTES_MAX,
+  UNSENT_BYTES_MAX,
   WAITING_BYTES_MAX,
 } from './limits.ts'
 import { FrameType, METHODS, type MethodName, type MethodOf, type Table } from './packets.ts'
@@ -62,6 +64,7 @@ export class AmqpSession {
   readonly services: AmqpServices
   readonly transport: Transport
   readonly identity: ClientIdentity
+  readonly reads: ReadTurns
   state: SessionState = 'starting'
   frameBytesMax = FRAME_BYTES_MAX
   channelMax = CHANNEL_MAX
@@ -95,6 +98,7 @@ export class AmqpSession {
     this.services = given.services
     this.transport = given.transport
     this.identity = given.identity
+    this.reads = new ReadTurns(this.services.clock, () => this.isFull)
   }
 
   get user(): string {
@@ -329,6 +333,16 @@ export class AmqpSession {
     return this.transport.outbox.pendingBytes > PENDING_BYTES_MAX
   }
 
+  /** The client is so far behind that it does not even get what it asks for. */
+  get isFull(): boolean {
+    return this.transport.outbox.pendingBytes > UNSENT_BYTES_MAX
+  }
+
+  /** Resolves when it is not full. A client could else give a message back unread, and ask for it again and again. */
+  room(): Promise<void> {
+    return this.reads.run(() => Promise.resolve())
+  }
+
   /** The consumer asks for more when the client has read. */
   whenRead(consumer: Consumer): void {
     this.#behind.add(consumer)
@@ -343,6 +357,7 @@ export class AmqpSession {
 
   /** The socket has taken what waited. */
   drained(): void {
+    this.reads.goOn()
     if (this.#behind.size === 0 || this.isBehind) return
     const waiting = [...this.#behind]
     this.#behind.clear()
@@ -375,6 +390,8 @@ export class AmqpSession {
 
   /** Called about every second. `nowMs`: monotonic. */
   check(nowMs: number): void {
+    // A socket that takes everything at once does not say that it has drained.
+    this.reads.goOn()
     if (nowMs - this.#checkedAtMs >= ACKNOWLEDGE_CHECK_MS) {
       this.#checkedAtMs = nowMs
       for (const channel of [...this.#channels.values()]) channel.checkTimeouts(nowMs)

@@ -39,7 +39,7 @@ async function begin() {
     await settle()
     return shown.splice(0)
   }
-  return { cluster, node, show }
+  return { browser, cluster, node, show }
 }
 
 test('transient messages have their place among stored ones, also after the queue has moved', async () => {
@@ -63,4 +63,12 @@ test('no message is shown twice or left out when the one that was shown last is 
   probe.consumer.close()
   await settle()
   expect(await show(100)).toEqual(SENT.slice(4))
+})
+
+test('a drain shows the messages also while the socket is full', async () => {
+  const { browser, show } = await begin()
+  browser.pause()
+  expect(await show(100)).toEqual([])
+  await browser.drain()
+  expect(await show(0)).toEqual(SENT)
 })

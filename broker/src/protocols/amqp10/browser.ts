@@ -16,6 +16,7 @@ export class QueueBrowser implements QueueConsumer {
   /** The last offsets of the present level, in its log and beside it: the queue may name earlier ones again. */
   #passed = { inLog: -1, beside: -1 }
   #isPaused = false
+  #isDraining = false
   #isOver = false
   #running: Promise<void> | undefined
 
@@ -45,8 +46,10 @@ export class QueueBrowser implements QueueConsumer {
   }
 
   async drain(): Promise<Drained> {
+    this.#isDraining = true
     this.#run()
     await this.#running
+    this.#isDraining = false
     if (this.#isOver) throw new BrokerError('UNAVAILABLE', 'the browser has ended')
     this.#credit = 0
     return { ready: 0 }
@@ -84,25 +87,38 @@ export class QueueBrowser implements QueueConsumer {
     return true
   }
 
+  /** A drain goes on in a pause, or the client would take the queue to have no more. */
+  get #isWilling(): boolean {
+    return this.#credit > 0 && (!this.#isPaused || this.#isDraining) && !this.#isOver
+  }
+
   async #show(): Promise<void> {
-    const { queue, tenant = 'default', onMessage } = this.#options
-    while (this.#credit > 0 && !this.#isPaused && !this.#isOver) {
-      const request = { kind: 'peek', max: BROWSED_AT_ONCE, after: this.#after } as const
-      const reply = await this.#services.queues.ask(queue, request, { tenant })
-      const messages = reply.kind === 'peeked' ? reply.messages : []
-      if (messages.length === 0) return
-      for (const { record, level, offset, deliveries } of messages) {
-        if (this.#credit === 0 || this.#isOver) return
-        if (!this.#pass({ level, offset }) || this.#matches?.(record) === false) continue
-        this.#credit--
-        onMessage({
-          receipt: { queueId: 0, queue, level, offset, lease: { epoch: 0, number: 0 } },
-          record: this.#services.readable(record),
-          sequence: offset,
-          deliveries: deliveries + 1,
-          firstDeliveredAtMs: 0,
-        })
-      }
+    const { turns } = this.#options
+    let hasMore = true
+    while (hasMore && this.#isWilling) {
+      hasMore = await (turns?.run(() => this.#showSome()) ?? this.#showSome())
     }
+  }
+
+  /** False: the queue has no more. */
+  async #showSome(): Promise<boolean> {
+    if (!this.#isWilling) return true
+    const { queue, tenant = 'default', onMessage } = this.#options
+    const request = { kind: 'peek', max: BROWSED_AT_ONCE, after: this.#after } as const
+    const reply = await this.#services.queues.ask(queue, request, { tenant })
+    const messages = reply.kind === 'peeked' ? reply.messages : []
+    for (const { record, level, offset, deliveries } of messages) {
+      if (this.#credit === 0 || this.#isOver) break
+      if (!this.#pass({ level, offset }) || this.#matches?.(record) === false) continue
+      this.#credit--
+      onMessage({
+        receipt: { queueId: 0, queue, level, offset, lease: { epoch: 0, number: 0 } },
+        record: this.#services.readable(record),
+        sequence: offset,
+        deliveries: deliveries + 1,
+        firstDeliveredAtMs: 0,
+      })
+    }
+    return messages.length > 0
   }
 }

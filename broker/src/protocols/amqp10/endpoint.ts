@@ -10,6 +10,7 @@
 
 import type { Exchanges } from '../../core/exchanges/exchanges.ts'
 import { actingAs } from '../../core/ports/audit.ts'
+import { ReadTurns } from '../../core/queues/consuming.ts'
 import type { Queues } from '../../core/queues/queues.ts'
 import type { Access } from '../../security/access.ts'
 import { ByteReader } from '../shared/byte-reader.ts'
@@ -33,6 +34,7 @@ import {
   IDLE_MS,
   OWED_BYTES_MAX,
   PENDING_BYTES_MAX,
+  UNSENT_BYTES_MAX,
 } from './limits.ts'
 import { type Composite, type CompositeOf, type Fields, FrameType } from './packets.ts'
 import type { Amqp10Services } from './services.ts'
@@ -78,6 +80,7 @@ export class Endpoint implements FrameTaker {
   readonly transport: Transport
   readonly identity: ClientIdentity
   readonly transactions: Transactions
+  readonly reads: ReadTurns
   state: EndpointState = 'new'
   /** The largest frame that the client takes. */
   frameBytesMax = FRAME_BYTES_MIN
@@ -91,6 +94,8 @@ export class Endpoint implements FrameTaker {
   messagesOut = 0
   /** Memory of the messages whose last frame has not come. */
   begunBytes = 0
+  /** Memory of the messages of streams and browsers that wait in sessions. */
+  copiedBytes = 0
   readonly #listenerName: string
   readonly #sessions = new Map<number, Session>()
   /** Queues that end with the connection. */
@@ -116,6 +121,10 @@ export class Endpoint implements FrameTaker {
     this.transport = given.transport
     this.identity = given.identity
     this.transactions = new Transactions(this)
+    this.reads = new ReadTurns(
+      this.services.clock,
+      () => this.copiedBytes + this.transport.outbox.pendingBytes > UNSENT_BYTES_MAX,
+    )
     this.#listenerName = given.listenerName
   }
 
@@ -470,6 +479,7 @@ export class Endpoint implements FrameTaker {
 
   /** The socket has taken what waited. */
   drained(): void {
+    this.reads.goOn()
     if (!this.#isBehind || this.transport.outbox.pendingBytes > PENDING_BYTES_MAX) return
     this.#isBehind = false
     for (const session of this.#sessions.values()) session.goOn()
@@ -487,6 +497,8 @@ export class Endpoint implements FrameTaker {
 
   /** Called about every second. */
   check(): void {
+    // A socket that takes everything at once does not say that it has drained.
+    this.reads.goOn()
     if (this.state !== 'open' || !this.identity.isExpired) return
     // Qpid JMS can renew a token only by a new connection, and makes none after the condition that RabbitMQ tells.
     const isQpid = this.identity.mechanism === 'XOAUTH2'

@@ -55,3 +55,19 @@ test('a window of one frame at a time does not have the rest of the message copi
     true,
   )
 })
+
+test('browsers stop reading while their messages wait for the window, and go on when it opens', async () => {
+  const bench = new Amqp10Bench()
+  const client = await bench.client()
+  const handles = Array.from({ length: 40 }, (_, at) => at)
+  for (const handle of handles)
+    await client.receiver(handle, { address, distributionMode: 'copy' }, 0)
+  const record = { timestamp: 0, key: null, value: LARGE, headers: [] }
+  const messages = [{ record, level: 0, offset: 0, deliveries: 0 }]
+  const ask = vi.spyOn(bench.broker.queues, 'ask').mockResolvedValue({ kind: 'peeked', messages })
+  for (const handle of handles) client.flow(handle, { incomingWindow: 0, linkCredit: 1 })
+  await settle()
+  expect(ask.mock.calls.length).toBeLessThan(30)
+  client.flow(0, { linkCredit: 1 })
+  await eventually(() => ask.mock.calls.length === handles.length)
+})

@@ -59,5 +59,8 @@ export const TURN_MS = 20
 /** Answers to a client that is behind take at most so much memory; then it is not read. */
 export const UNREAD_BYTES_MAX = 64 * 1_048_576
 
-/** With so many bytes that wait for a socket, messages that are under way are not copied into frames yet. */
+/**
+ * With so many bytes that wait for a socket, messages that are under way are not copied into frames yet. Streams and browsers
+ * are not read then, nor while so many of their bytes wait for the client's windows.
+ */
 export const UNSENT_BYTES_MAX = 32 * 1_048_576

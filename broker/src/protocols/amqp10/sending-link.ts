@@ -3,7 +3,8 @@
  * gives. [AMQP 1.0 section 2.6.7]
  */
 import { BrokerError } from '../../core/errors.ts'
-import type { QueueConsumer } from '../../core/queues/consuming.ts'
+import { type QueueConsumer, withoutContent } from '../../core/queues/consuming.ts'
+import { recordBytes } from '../../core/queues/headers.ts'
 import type { Received } from '../../core/queues/queue-requests.ts'
 import { addressOf } from './addresses.ts'
 import { QueueBrowser } from './browser.ts'
@@ -23,6 +24,8 @@ const RELEASED: Composite = { name: 'released' }
 const FAILED: Composite = { name: 'modified', deliveryFailed: true }
 const OPEN_TRIES_MAX = 10
 const OPEN_AGAIN_MS = 10
+/** A message that waits takes about so much memory beside its bytes. */
+const WAITING_BYTES = 1_024
 
 export class SendingLink extends Link implements DeliveringLink {
   #resolved: ResolvedSource | undefined
@@ -122,6 +125,7 @@ export class SendingLink extends Link implements DeliveringLink {
       selector,
       held: this.#resumed,
       keptMs: this.#keptMs,
+      turns: this.session.endpoint.reads,
       ...(stream?.from && { from: stream.from }),
       ...(stream?.matches && { matches: stream.matches }),
       onMessage: (message: Received) => this.#take(message),
@@ -258,10 +262,11 @@ export class SendingLink extends Link implements DeliveringLink {
   #deliver(message: Received, resume: boolean): void {
     const { endpoint } = this.session
     const { services } = endpoint
+    const isStream = this.#resolved?.stream !== undefined
     const pieces = deliveryOf(message, {
       nowMs: services.clock.wallMs(),
       isAnnotated: this.#isAnnotated,
-      isStream: this.#resolved?.stream !== undefined,
+      isStream,
     })
     if (this.#isLimited && !this.#admit(message, pieces)) return
     if (this.#credit > 0) this.#credit--
@@ -274,12 +279,15 @@ export class SendingLink extends Link implements DeliveringLink {
       endpoint.containerId,
     )
     if (message.deliveries > 1) services.counts.redelivered++
+    const isCopy = isStream || this.#resolved?.isBrowser === true
+    const kept = isStream ? withoutContent(message) : message
     this.session.deliver({
       resume,
       link: this,
       deliveryTag: tagOf(message),
       pieces,
-      delivery: this.#isSettled ? undefined : { id: 0, link: this, message },
+      delivery: this.#isSettled ? undefined : { id: 0, link: this, message: kept },
+      copiedBytes: isCopy ? recordBytes(message.record) + WAITING_BYTES : 0,
     })
   }
 

@@ -40,6 +40,8 @@ interface Outgoing {
   readonly delivery: Delivery | undefined
   /** The client has it from a link before. */
   readonly resume?: boolean
+  /** Memory that was read for this link alone, as streams and browsers do. */
+  readonly copiedBytes?: number
   /** Given when the first frame is written. */
   deliveryId?: number
 }
@@ -192,7 +194,15 @@ export class Session {
   /** In the order of the calls. */
   deliver(outgoing: Outgoing): void {
     if (this.#isEnded || outgoing.link.isCutOff) return
-    if (this.#waiting.length > 0 || !this.#write(outgoing)) this.#waiting.push(outgoing)
+    if (this.#waiting.length === 0 && this.#write(outgoing)) return
+    this.#waiting.push(outgoing)
+    this.endpoint.copiedBytes += outgoing.copiedBytes ?? 0
+  }
+
+  /** The message waits no longer. */
+  #release({ copiedBytes = 0 }: Outgoing): void {
+    this.endpoint.copiedBytes -= copiedBytes
+    this.endpoint.reads.goOn()
   }
 
   /** Forgets the link's messages that wait for the client's window. Returns those that `unsettled` does not have yet. */
@@ -201,6 +211,7 @@ export class Session {
     this.#waiting = this.#waiting.filter((next) => {
       if (typeof next === 'function' || next.link !== link) return true
       if (next.deliveryId === undefined && next.delivery) unsent.push(next.delivery.message)
+      this.#release(next)
       return false
     })
     if (!this.#isEnded) this.goOn()
@@ -220,7 +231,8 @@ export class Session {
     this.#waiting = []
     for (const [at, next] of waiting.entries()) {
       if (typeof next === 'function') next()
-      else if (!this.#write(next)) {
+      else if (this.#write(next)) this.#release(next)
+      else {
         this.#waiting = [...waiting.slice(at), ...this.#waiting]
         return
       }
@@ -330,6 +342,7 @@ export class Session {
     if (this.#isEnded) return
     this.#isEnded = true
     for (const link of [...this.links.values()]) link.lost(isOrderly)
+    for (const next of this.#waiting) if (typeof next !== 'function') this.#release(next)
     this.#waiting = []
     this.links.clear()
     this.unsettled.clear()

@@ -62,6 +62,7 @@ export async function consume(channel: Channel, method: MethodOf<'basic.consume'
     countsDeliveries: isQuorum,
     timeoutMs: timeoutOf(queue, session.services.policySettings),
   })
+  if (session.isFull) await session.room()
   try {
     await consumer.open()
   } catch (error) {
@@ -147,6 +148,8 @@ export async function get(channel: Channel, method: MethodOf<'basic.get'>): Prom
     throw new AmqpError('RESOURCE_LOCKED', `cannot obtain access to locked ${what}. ${reason}`)
   }
   await session.stored()
+  if (session.isFull) await session.room()
+  if (channel.isClosing) return
   const fetcher = channel.fetcherOf(queue)
   const { message, ready: messageCount } = await fetcher.next()
   if (message === undefined) {
