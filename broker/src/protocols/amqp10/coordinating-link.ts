@@ -55,8 +55,11 @@ export class CoordinatingLink extends TakingLink {
     }
     // Some of its messages may wait for their queue to be made.
     const { sessions } = this.session.endpoint
-    const links = [...sessions].flatMap(({ links }) => [...links.values()])
-    await Promise.all(links.map(({ turn }) => turn))
+    const turns: Promise<void>[] = []
+    for (const { links } of sessions) {
+      for (const { turn } of links.values()) if (turn !== undefined) turns.push(turn)
+    }
+    await Promise.all(turns)
     const transaction = transactions.find(request.txnId)
     transactions.end(transaction)
     this.#open.delete(transaction)

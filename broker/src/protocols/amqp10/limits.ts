@@ -64,3 +64,6 @@ export const UNREAD_BYTES_MAX = 64 * 1_048_576
  * are not read then, nor while so many of their bytes wait for the client's windows.
  */
 export const UNSENT_BYTES_MAX = 32 * 1_048_576
+
+/** Annotations that one disposition leaves: each message of its range gets a copy. */
+export const ANNOTATED_BYTES_MAX = 4 * 1_048_576

@@ -1,6 +1,7 @@
 /** Outcomes of messages that a client was sent, as queues know them. [AMQP 1.0 section 3.4] */
 import type { ConsumerOutcome } from '../../core/queues/consuming.ts'
 import type { Received } from '../../core/queues/queue-requests.ts'
+import { frameWithin } from './frames.ts'
 import { dueAtOf, withLeftAnnotations } from './mapping.ts'
 import type { Composite } from './packets.ts'
 
@@ -28,6 +29,11 @@ export function outcomeOf(state: Composite): ConsumerOutcome {
 /** The client leaves annotations for whoever gets the message next, so that each message has an outcome of its own. */
 export function isAnnotating(state: Composite): boolean {
   return state.name === 'modified' && (state.messageAnnotations?.size ?? 0) > 0
+}
+
+/** About so many bytes are added to each message that has the outcome. */
+export function annotatedBytes(state: Composite): number {
+  return isAnnotating(state) ? (frameWithin(state, Number.POSITIVE_INFINITY)?.length ?? 0) : 0
 }
 
 /** The same as `outcomeOf`, with the annotations that the client leaves. They may say when the message is to come again. */

@@ -15,7 +15,7 @@ import {
   TRANSACTION_MS,
   TRANSACTIONS_MAX,
 } from './limits.ts'
-import { annotatedOutcome } from './outcomes.ts'
+import { annotatedBytes, annotatedOutcome } from './outcomes.ts'
 import type { Composite } from './packets.ts'
 import type { DeliveringLink } from './session.ts'
 
@@ -82,6 +82,7 @@ export class Transaction {
     if (last?.link === link && last.outcome === outcome) {
       for (const message of messages) last.messages.push(message)
     } else this.#settled.push({ link, messages: [...messages], outcome })
+    this.#bytes += messages.length * annotatedBytes(outcome)
     this.#grow(messages.length)
   }
 

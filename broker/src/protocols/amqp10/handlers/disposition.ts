@@ -1,5 +1,8 @@
 /** The client says what became of messages that it was sent. [AMQP 1.0 section 2.7.6] */
 import type { Received } from '../../../core/queues/queue-requests.ts'
+import { Amqp10Error } from '../errors.ts'
+import { ANNOTATED_BYTES_MAX } from '../limits.ts'
+import { annotatedBytes } from '../outcomes.ts'
 import type { Composite, CompositeOf } from '../packets.ts'
 import { Role } from '../packets.ts'
 import type { DeliveringLink, Delivery, Session } from '../session.ts'
@@ -45,6 +48,7 @@ export function settleFor(session: Session, disposition: CompositeOf<'dispositio
   }
   let begun = 0
   try {
+    if (deliveries.length > 1) checkAnnotations(byLink, state)
     if (byLink.length === 0) answer()
     else if (state?.name === 'transactionalState') session.endpoint.transactions.find(state.txnId)
     for (const [link, messages] of byLink) {
@@ -52,10 +56,24 @@ export function settleFor(session: Session, disposition: CompositeOf<'dispositio
       settle(session, link, { messages, state, stored: answer })
     }
   } catch (error) {
-    // The transaction is unknown, or has grown too large. That ends the session, which gives back what is unsettled.
+    // The transaction is unknown, or a limit is exceeded. That ends the session, which gives back what is unsettled.
     const rest = new Set(byLink.slice(begun).map(([link]) => link))
     for (const one of deliveries) if (rest.has(one.link)) session.unsettled.set(one.id, one)
     throw error
+  }
+}
+
+/** Throws Amqp10Error. A transaction counts the annotations among its own bytes. */
+function checkAnnotations(
+  byLink: readonly [DeliveringLink, Received[]][],
+  state: Composite | undefined,
+): void {
+  let bytes = 0
+  for (const [link, { length }] of byLink) {
+    bytes += length * annotatedBytes(state ?? link.defaultOutcome)
+    if (bytes <= ANNOTATED_BYTES_MAX) continue
+    const text = `a disposition leaves more than ${ANNOTATED_BYTES_MAX} bytes of annotations`
+    throw new Amqp10Error('amqp:resource-limit-exceeded', text)
   }
 }
 
