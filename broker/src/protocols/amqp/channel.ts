@@ -53,6 +53,8 @@ const PUBLISH = METHODS['basic.publish'].id
 /** A body that comes in parts gets so much room at first: an announced length alone must not cost memory. */
 const FIRST_BODY_BYTES = 256 * 1024
 const CONTENT_HEADER_BYTES = 14
+/** A request that waits takes about so much memory beside its bytes. */
+const TASK_BYTES = 128
 
 export class Channel {
   readonly id: number
@@ -196,8 +198,8 @@ export class Channel {
       this.#run(task)
       return
     }
-    this.#waiting.push({ task, bytes })
-    this.session.wait(bytes)
+    this.#waiting.push({ task, bytes: bytes + TASK_BYTES })
+    this.session.wait(bytes + TASK_BYTES)
   }
 
   #run(task: Task): void {
@@ -277,6 +279,7 @@ export class Channel {
     if (this.#isClosing) return
     this.#isClosing = true
     this.#begun = undefined
+    if (this.publisher.isTransactional) this.publisher.rollBack()
     // Messages that a commit settles must not go back to their queues meanwhile.
     if (this.#committing === undefined) this.#giveBack()
     else void this.#committing.then(() => this.#giveBack())

@@ -57,3 +57,6 @@ export const UNREAD_BYTES_MAX = 64 * 1_048_576
 
 /** With so many bytes that wait for a socket, streams are not read, and `basic.get` and `basic.consume` wait. */
 export const UNSENT_BYTES_MAX = 32 * 1_048_576
+
+/** Each channel may have a transaction; together they take at most so much memory. */
+export const UNCOMMITTED_BYTES_MAX = 268_435_456

@@ -19,7 +19,7 @@ import { encodeMethod } from './codec/methods.ts'
 import { changeHeaders, changeProperties, decodeProperties, FLAG } from './codec/properties.ts'
 import { Confirms, type OwedConfirm } from './confirms.ts'
 import { accessRefused, named, notFound, notImplemented, preconditionFailed } from './errors.ts'
-import { STORED_MS, TRANSACTION_BYTES_MAX } from './limits.ts'
+import { STORED_MS, TRANSACTION_BYTES_MAX, UNCOMMITTED_BYTES_MAX } from './limits.ts'
 import {
   argumentsOf,
   asBuffer,
@@ -82,6 +82,9 @@ interface Held {
   readonly message: Message
   readonly routing: Routing
 }
+
+/** A message that waits for a commit takes about so much memory beside its bytes. */
+const HELD_BYTES = 512
 
 export class Publisher {
   readonly #channel: Channel
@@ -319,8 +322,15 @@ export class Publisher {
   }
 
   #hold(published: Published, message: Message, routing: Routing): void {
-    this.#transactionBytes += published.body.length + published.properties.length
-    if (this.#transactionBytes > TRANSACTION_BYTES_MAX) throw tooLarge()
+    const { session } = this.#channel
+    const bytes = published.body.length + published.properties.length
+    if (this.#transactionBytes + bytes > TRANSACTION_BYTES_MAX) throw tooLarge()
+    if (session.uncommittedBytes + bytes > UNCOMMITTED_BYTES_MAX) {
+      const text = `open transactions take more than ${UNCOMMITTED_BYTES_MAX} bytes`
+      throw new AmqpError('RESOURCE_ERROR', text, { endsConnection: false })
+    }
+    this.#transactionBytes += bytes
+    session.uncommittedBytes += bytes + HELD_BYTES
     // The copy does not keep the whole chunk in memory that the message came in.
     const own = ownCopy(message)
     published.body = asBuffer(own.payload)
@@ -329,6 +339,8 @@ export class Publisher {
   }
 
   rollBack(): void {
+    const count = this.#transaction?.length ?? 0
+    this.#channel.session.uncommittedBytes -= this.#transactionBytes + count * HELD_BYTES
     this.#transaction = []
     this.#transactionBytes = 0
   }

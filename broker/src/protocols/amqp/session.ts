@@ -74,6 +74,8 @@ export class AmqpSession {
   clientProperties = NO_PROPERTIES
   messagesIn = 0
   messagesOut = 0
+  /** Memory of the messages that wait for a commit. */
+  uncommittedBytes = 0
   readonly #channels = new Map<number, Channel>()
   /** Names of queues that end with the connection. */
   readonly #ownQueues = new Set<string>()
