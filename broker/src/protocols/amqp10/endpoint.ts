@@ -1,6 +1,6 @@
 /**
  * The conversation of one connection: authentication, what both agree on, its sessions, and how it ends. It knows no
- * socket. [AMQP 1.0 sections 2.4 and 5.3]
+ * socket. It is long, and one idea: the states below. [AMQP 1.0 sections 2.4 and 5.3]
  *
  *   new ── SASL header ──► sasl ── outcome ──► secured ── AMQP header ──► opening ── open ──► open
  *   new ── AMQP header, where anybody may come in ──► opening
