@@ -16,7 +16,7 @@ export class Frames {
     this.#length += chunk.length
     const wanted = this.#wanted()
     if (wanted === undefined || this.#length < wanted) return NONE
-    const bytes = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks)
+    const bytes = this.#length === chunk.length ? chunk : Buffer.concat(this.#chunks)
     const frames: Buffer[] = []
     let at = 0
     while (bytes.length - at >= 4) {
