@@ -30,6 +30,12 @@ describe('FetchSessions', () => {
     }
   })
 
+  test('look only at the beginning of a name that no topic has', () => {
+    const topics = ['a', 'b'].flatMap((end) => asking('x'.repeat(30_000) + end, {}).topics)
+    const opened = new FetchSessions(() => 7).open({ ...asking('', {}), topics }, false)
+    expect(opened).toHaveProperty('wanted.length', 1)
+  })
+
   test('keep no names that no topic has', () => {
     const sessions = new FetchSessions(() => 7)
     const long = 'x'.repeat(30_000)

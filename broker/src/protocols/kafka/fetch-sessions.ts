@@ -169,7 +169,7 @@ function wantedOf({ topics }: Request): Map<string, Wanted> {
   return wanted
 }
 
-/** NUL is in no topic's name. */
+/** NUL is in no topic's name. A name that is too long for any is cut, since each of its partitions has a copy. */
 function keyOf(topic: string, index: number): string {
-  return `${topic}\0${index}`
+  return `${topic.slice(0, NAME_CHARACTERS_MAX + 1)}\0${index}`
 }

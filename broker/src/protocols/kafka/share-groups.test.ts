@@ -47,7 +47,7 @@ async function beat(memberId: string, memberEpoch: number, names: string[] | nul
 
 /** Different names, each within the limit of a string, of about so many characters in all. */
 function namesOf(character: string, length: number): string[] {
-  return Array.from({ length: length / 30_000 }, (_, at) => `${at}`.padEnd(30_000, character))
+  return Array.from({ length: length / 15_000 }, (_, at) => `${at}`.padEnd(15_000, character))
 }
 
 type Acks = RequestOf<

@@ -90,6 +90,14 @@ test('TxnOffsetCommit 6 names topics by their ids', async () => {
     groups: [],
   })
   expect(fetched.topics).toMatchObject([{ name: 'orders', partitions: [{ index: 0, offset: 4 }] }])
+  // A group and an offset are told once, however often they are asked for.
+  const topic = { name: 'orders', topicId: '', partitions: [0, 0] }
+  const group = { groupId: 'g', memberId: null, memberEpoch: -1, topics: [topic, topic] }
+  const { groups } = await client.ask(OFFSET_FETCH, 8, {
+    ...OFFSET_FETCH.request.absent,
+    groups: [group, group],
+  })
+  expect(groups).toMatchObject([{ topics: [{ partitions: [{ offset: 4 }] }, { partitions: [] }] }])
 })
 
 test('DeleteGroups 3 says of each group why it stays', async () => {

@@ -132,6 +132,14 @@ function notNull<T>(type: WireType<T | null>, absent: T, nullFrom: number): Wire
 
 /** Kafka's own programs refuse a longer string, also where a compact length could say more. */
 const STRING_BYTES_MAX = 0x7fff
+/** V8 hashes a longer string by its length alone, so that a map of many takes quadratic time. Each counts as many elements. */
+const HASHED_BYTES_MAX = 16_383
+const UNHASHED_ELEMENTS = 500
+
+function countElements(input: Input, count: number): void {
+  input.elementsLeft -= count
+  if (input.elementsLeft < 0) throw new MalformedError('too many elements')
+}
 
 const anyString: WireType<string | null> = {
   bytesMin: lengthBytes(2),
@@ -139,6 +147,7 @@ const anyString: WireType<string | null> = {
   read: (input) => {
     const length = readLength(input, 2)
     if (length > STRING_BYTES_MAX) throw new MalformedError(`a string of ${length} bytes`)
+    if (length > HASHED_BYTES_MAX) countElements(input, UNHASHED_ELEMENTS)
     return length < 0 ? null : input.reader.view(length).toString('utf8')
   },
   write: (output, value) => {
@@ -201,8 +210,7 @@ function anyArray<T>(of: WireType<T>, nullFrom: number): WireType<readonly T[] |
       if (count < 0 || count * of.bytesMin(input) > reader.remaining || count > reader.remaining) {
         throw new MalformedError(`array of ${count}`)
       }
-      input.elementsLeft -= count
-      if (input.elementsLeft < 0) throw new MalformedError('too many elements')
+      countElements(input, count)
       const items: T[] = []
       for (let at = 0; at < count; at++) items.push(of.read(input))
       return items

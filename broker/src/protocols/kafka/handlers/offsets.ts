@@ -8,6 +8,7 @@ import { ERROR, GROUP_CHANGE } from '../errors.ts'
 import type { CoordinatedGroup } from '../groups/coordinated-group.ts'
 import { OFFSET_METADATA_BYTES_MAX } from '../limits.ts'
 import { topicIdOf, uuidOf } from '../mapping.ts'
+import { once } from '../once.ts'
 import { groupAt } from './groups.ts'
 
 type CommitRequest = RequestOf<typeof OFFSET_COMMIT>
@@ -117,7 +118,9 @@ export async function fetchOffsets(call: Call, request: FetchRequest): Promise<F
   if (call.header.version >= SEVERAL_FROM) {
     const { requireStable } = request
     const groups = await Promise.all(
-      request.groups.map((asked) => fetchOf(call, asked, requireStable)),
+      once(request.groups, ({ groupId }) => groupId).map((asked) =>
+        fetchOf(call, asked, requireStable),
+      ),
     )
     return { throttleTimeMs: 0, topics: [], errorCode: ERROR.NONE, groups }
   }
@@ -145,6 +148,8 @@ async function fetchOf(
     return { groupId, topics: listed(call, all, isUnstable), errorCode: ERROR.NONE }
   }
   const byName = new Map(all.map((one) => [placeOf(one.topicId, one.partition), one]))
+  // An offset comes with kilobytes of metadata, so it is told once however often it is asked for.
+  const told = new Set<object>()
   const topics = asked.topics.map((named) => {
     const topic = topicOf(call, named)
     const name = topic?.name ?? named.name
@@ -154,11 +159,14 @@ async function fetchOf(
         : maySee(call, name)
           ? ERROR.NONE
           : ERROR.TOPIC_AUTHORIZATION_FAILED
-    const partitions = named.partitions.map((index): Fetched => {
+    const partitions = named.partitions.flatMap((index): Fetched | [] => {
       if (unread !== ERROR.NONE) return { ...NOTHING, index, errorCode: unread }
       if (isUnstable(topic?.id ?? '', index)) return { ...UNSTABLE, index }
       const one = byName.get(placeOf(topic?.id ?? '', index))
-      return one === undefined ? { ...NOTHING, index } : { index, ...one, errorCode: ERROR.NONE }
+      if (one === undefined) return { ...NOTHING, index }
+      if (told.has(one)) return []
+      told.add(one)
+      return { index, ...one, errorCode: ERROR.NONE }
     })
     return { name: named.name, topicId: named.topicId, partitions }
   })
