@@ -81,7 +81,7 @@ export interface PartitionLogOptions {
   readonly pressure: StoragePressure
   /** This broker is certainly a member, and the log is still wanted. */
   readonly isServed: () => boolean
-  /** Hears of what producers bring, in the turn in which it is staged. */
+  /** Hears of what producers bring before it is staged: a full commit may end between the two. */
   readonly appended: (log: PartitionLog, offset: number) => void
   readonly onPassedOver: (passed: PassedOver) => void
 }
@@ -413,6 +413,8 @@ export class PartitionLog {
 
   /** They are staged before this returns. */
   #appendAll(batches: readonly Uint8Array[]): Promise<Appended> {
+    this.stagePending()
+    this.#options.appended(this, this.#options.writer.endOf(this.name))
     const durable: Promise<CommitOutcome>[] = []
     let first: { readonly baseOffset: number; readonly timestamp?: number | undefined } | undefined
     for (const batch of batches) {
@@ -424,7 +426,6 @@ export class PartitionLog {
       durable.push(outcome)
     }
     const { baseOffset = 0, timestamp } = first ?? {}
-    this.#options.appended(this, baseOffset)
     const kept = { baseOffset, timestamp, records: recordsIn(batches) }
     return Promise.all(durable).then((outcomes) =>
       this.#heldUp(outcomes.includes('lost') ? { fault: 'lost' } : kept),

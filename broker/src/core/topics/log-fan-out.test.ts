@@ -13,6 +13,7 @@ import {
   recordOf,
   unopenable,
 } from '../../testing/log-fixtures.ts'
+import { COMMIT_OPERATIONS_MAX } from '../limits.ts'
 import { DEFAULT_LOG_POLICY } from '../logs/log-policy.ts'
 import { toKeyedRecord } from '../record.ts'
 import { FanOutBudget } from './fan-out-budget.ts'
@@ -324,4 +325,22 @@ describe('a relay', () => {
     expect([...new Set(client.inbox)]).toEqual(['1', '2', '3', '4'])
     await during(session.detach({ publishWill: false, expirySeconds: 0 }))
   })
+})
+
+test('a batch that is the last write of a full commit is told by the next owner', async () => {
+  const { client } = await subscriber({ isDurable: true })
+  const { writer, logs } = hostedLog().get(SHARD)!
+  const log = await logs.open(LOG)
+  const batch = () => batchOf(['=1'], { producerId: 7, producerEpoch: 0, baseSequence: 0 })
+  for (let i = 1; i < COMMIT_OPERATIONS_MAX; i++) writer.delete('other')
+  writer.onCommit(() => writer.abandon())
+  await during(log.appendBatches(batch()))
+  await cluster.kill('b')
+  await cluster.own(SHARD, 'c')
+  await cluster.clock.advance(5_000)
+  const { endOffset } = await hostedLog().get(SHARD)!.logs.open(LOG)
+  expect(client.inbox).toHaveLength(endOffset)
+  // Its producer has had no answer.
+  await append(batch())
+  expect(client.inbox).toEqual(['1'])
 })

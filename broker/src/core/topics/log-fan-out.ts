@@ -100,7 +100,7 @@ export class LogFanOut {
     this.#stopped = true
   }
 
-  /** In the turn in which the batch was staged, so that the relay's beginning is in the same commit. */
+  /** Called before the batch is staged, so that no owner finds the batch without the relay's beginning. */
   appended(log: PartitionLog, batchOffset: number): void {
     if (this.#relays.has(log.name)) return
     const topic = this.#options.topicById(topicIdOf(log.name) ?? '')
