@@ -10,6 +10,7 @@ import { REPLY_BYTES } from '../core/limits.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
 import { HEADER, recordBytes, withHeaders } from '../core/queues/headers.ts'
 import type { SendOutcome } from '../core/queues/queue-requests.ts'
+import type { ShardWriter } from '../core/shard-writer.ts'
 import {
   type DeadLetterStep,
   deadLettered,
@@ -38,7 +39,7 @@ export type Departed = 'moved' | 'dropped' | 'stayed' | 'recalled'
 export interface DeparturesOptions {
   readonly queue: string
   readonly id: number
-  readonly writer: { readonly shard: number }
+  readonly writer: Pick<ShardWriter, 'shard' | 'onCommit'>
   readonly store: QueueStore
   readonly clock: Clock
   readonly forward: Forward
@@ -98,10 +99,12 @@ export class Departures {
   }
 
   async #run(): Promise<void> {
-    const { store, onError } = this.#options
+    const { store, writer, onError } = this.#options
     while (!this.#stopped && store.leaving.size > 0) {
       const entries = this.#committed()
       if (entries.length === 0) return
+      // The next owner would give out a message that has left, unless it finds that the message is leaving.
+      if ((await new Promise((resolve) => writer.onCommit(resolve))) === 'lost') return
       try {
         let complete = true
         while (entries.length > 0 && !this.#stopped) {
