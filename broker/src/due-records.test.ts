@@ -11,7 +11,7 @@ import { dueRecord, publishDue } from './due-records.ts'
 import { recordInTopic } from './fan-out.ts'
 import { CoreCluster } from './testing/core-cluster.ts'
 
-test('a record that falls due is kept as it was, with the time of then, however often that is tried', async () => {
+test('a record that falls due is kept with its token and the time of then, however often that is tried', async () => {
   const topic = { id: 'id-1', address: 'orders' } as Topic
   const headers = [['tags', Buffer.from('a')]] as const
   const record = { timestamp: 1_000, key: Buffer.from('k'), value: Buffer.from('v'), headers }
@@ -26,25 +26,31 @@ test('a record that falls due is kept as it was, with the time of then, however 
   await publishDue(parts, { ...waiting, timestampMs: 5_000 })
   await publishDue(parts, { ...waiting, timestampMs: 6_000 })
   const mappings = new MessageMappings()
+  const named = { ...record, headers: [...headers, ['moved-from', Buffer.from(waiting.token)]] }
   expect(kept.map(([partition, due]) => [partition, recordInTopic(due, mappings)])).toEqual([
-    [3, { ...record, offset: 0, timestamp: 5_000 }],
-    [3, { ...record, offset: 0, timestamp: 6_000 }],
+    [3, { ...named, offset: 0, timestamp: 5_000 }],
+    [3, { ...named, offset: 0, timestamp: 6_000 }],
   ])
 })
 
-test('a record that the next owner of the schedule sends again is in its partition once, and its twin is too', async () => {
+test('a record that is sent again, also to a new owner, is in its partition once, and its twin is too', async () => {
   const cluster = new CoreCluster(createMemoryStorage(), 1)
   const { messaging } = cluster.join('a')
   const names = { tenant: 'default', name: 'orders', id: '7', address: 'orders' }
   const topic: Topic = { ...names, partitions: 1, capture: [], policy: DEFAULT_LOG_POLICY }
+  cluster.join('b')
+  cluster.recordOf = (message) => recordInTopic(message, new MessageMappings())
   cluster.topics.set(topic)
-  await cluster.ownAll(() => 'a')
+  await cluster.ownAll(() => 'b')
   const record = { timestamp: 1_000, key: null, value: Buffer.from('v'), headers: [] }
   const stored = () => ({ ...toRecord(dueRecord({ topic, partition: 0 }, record)), offset: 0 })
   const [one, twin] = [stored(), stored()]
-  for (const waiting of [one, twin, one]) {
-    await publishDue({ messaging, topics: cluster.topics }, fromRecord(waiting).message)
-  }
+  const send = (waiting: typeof one) =>
+    publishDue({ messaging, topics: cluster.topics }, fromRecord(waiting).message)
+  for (const waiting of [one, twin, one]) await send(waiting)
+  await cluster.kill('b')
+  await cluster.own(0, 'a')
+  await send(twin)
   const read = { ...partitionOf(topic, 0, 1), fromOffset: 0, bytesMax: 10_000 }
   const { batches } = await cluster.storage.read(read)
   expect(batches.flatMap(openRecordBatch)).toHaveLength(2)

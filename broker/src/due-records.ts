@@ -7,6 +7,7 @@ import type { NewRecord } from '@robust/storage-adapters'
 import { type Message, MOVE_TOKEN } from './core/message.ts'
 import { verbatimAt } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
+import { HEADER, withHeader } from './core/queues/headers.ts'
 import type { Topic } from './core/topics/topic.ts'
 import type { Topics } from './core/topics/topics.ts'
 import { messageWith } from './fan-out.ts'
@@ -26,9 +27,10 @@ export function dueAddress({ topic, partition }: Place): string {
 /** The record has its value already. */
 export function dueRecord(place: Place, record: NewRecord): Message {
   const { topic } = place
-  // The next owner of the schedule may send it again, which the partition tells by the token.
+  // It is sent again when an owner dies. The partition tells that by the token, which its next owner finds in the record.
   const token = `${MOVE_TOKEN}${randomUUID()}`
-  return { ...messageWith(topic, record), address: dueAddress(place), payload: NO_BYTES, token }
+  const named = withHeader(record, [HEADER.movedFrom, Buffer.from(token)])
+  return { ...messageWith(topic, named), address: dueAddress(place), payload: NO_BYTES, token }
 }
 
 /** Resolves when a message whose time has come is with everyone who may have it. */

@@ -1,14 +1,9 @@
 /**
- * Tokens of the newest exactly-once messages and dead letters in a log, by which a repetition is known: whoever published one sends it
+ * Tokens of the newest exactly-once messages, delayed records and dead letters in a log, by which a repetition is known: whoever published one sends it
  * again when the owner of the log dies before its answer. Kept with the log like its producers: stored when a segment is
  * closed, read from the records of the open one.
  */
-import {
-  attributes,
-  batchAttribute,
-  decodeRecordBatch,
-  type NewRecord,
-} from '@robust/storage-adapters'
+import { attributes, batchAttribute, decodeRecordBatch, producerId } from '@robust/storage-adapters'
 import { TOKENS_REMEMBERED_MAX } from '../limits.ts'
 import { textHeader } from '../queues/headers.ts'
 import { cameByAddress, fromRecord, MOVED_FROM } from '../record.ts'
@@ -51,9 +46,12 @@ export class MessageTokens {
   noteBatch(batch: Uint8Array): void {
     if (attributes(batch) & (batchAttribute.compressionMask | batchAttribute.control)) return
     const first = decodeRecordBatch(batch, 1)[0]
-    if (first === undefined || !(cameByAddress(first) || mayHaveMoves(first, batch))) return
+    if (first === undefined || !(cameByAddress(first) || mayHaveMoves(batch))) return
     for (const record of decodeRecordBatch(batch)) {
-      const token = textHeader(record, MOVED_FROM) ?? fromRecord(record).message.token
+      // The ids that producers give their own records are no tokens.
+      const isMessage = record.headers[0]?.[0] === 'address'
+      const token =
+        textHeader(record, MOVED_FROM) ?? (isMessage ? fromRecord(record).message.token : '')
       if (token !== '') this.note(token)
     }
   }
@@ -68,8 +66,8 @@ export class MessageTokens {
   }
 }
 
-/** Dead letters come to a stream without an address. A search of the bytes spares opening all its other batches. */
-function mayHaveMoves(first: NewRecord, batch: Uint8Array): boolean {
-  if (first.headers[0]?.[0] !== 'address') return false
+/** Dead letters and delayed records come without an address. A search of the bytes spares opening all other batches. */
+function mayHaveMoves(batch: Uint8Array): boolean {
+  if (producerId(batch) >= 0) return false
   return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MOVED_FROM)
 }
