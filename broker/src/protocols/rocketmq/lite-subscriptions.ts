@@ -27,8 +27,8 @@ interface Subscribed {
   /** False: it has only asked for messages, which anybody can do under any id. */
   hasSubscribed: boolean
   seenMs: number
-  /** Aborted with the next change: who waits for messages is to wait for others. */
-  changes: AbortController
+  /** Polls that a change ends, since they wait for the wrong lite topics then. */
+  readonly polls: Set<AbortController>
 }
 
 const NOTHING: readonly string[] = []
@@ -56,7 +56,7 @@ export class LiteSubscriptions {
   }
 
   /** Gives a new client its place. Throws RocketMqError liteQuotaExceeded: there is none left. */
-  of(clientId: string): { readonly lites: readonly string[]; readonly changed: AbortSignal } {
+  of(clientId: string): { readonly lites: readonly string[] } & Pick<Subscribed, 'polls'> {
     if (!this.#clients.has(clientId)) {
       this.#forget()
       if (this.#clients.size >= LITE_CLIENTS_MAX) {
@@ -64,8 +64,8 @@ export class LiteSubscriptions {
         throw new RocketMqError('liteQuotaExceeded', why)
       }
     }
-    const { lites, changes } = this.#of(clientId)
-    return { lites: lites.size === 0 ? NOTHING : [...lites], changed: changes.signal }
+    const { lites, polls } = this.#of(clientId)
+    return { lites: lites.size === 0 ? NOTHING : [...lites], polls }
   }
 
   #of(clientId: string): Subscribed {
@@ -76,7 +76,7 @@ export class LiteSubscriptions {
       lites: new Set<string>(),
       hasSubscribed: false,
       seenMs,
-      changes: new AbortController(),
+      polls: new Set<AbortController>(),
     }
     this.#clients.set(clientId, made)
     return made
@@ -99,8 +99,7 @@ export class LiteSubscriptions {
       else known.lites.add(lite)
     }
     if ((action === 'add' || action === 'remove') && known.lites.size === before) return
-    known.changes.abort()
-    known.changes = new AbortController()
+    for (const poll of known.polls) poll.abort()
     if (action === 'end') this.#clients.delete(clientId)
   }
 

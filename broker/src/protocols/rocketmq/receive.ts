@@ -6,7 +6,7 @@ import type { Topic } from '../../core/topics/topic-logs.ts'
 import { authorizeGroup, type Services } from './call.ts'
 import { readStored, type StoredMessage, storedBytes } from './codec/stored-message.ts'
 import { liteGroupOf } from './shards/lite-groups.ts'
-import { countInAnswer } from './shards/partitions.ts'
+import { countInAnswer, watch } from './shards/partitions.ts'
 import type { PopAsked, Popped } from './shards/pops.ts'
 import { hasPriorities, queueOfLite } from './topic-types.ts'
 
@@ -84,7 +84,7 @@ export async function receiveLite(
 ): Promise<readonly Received[]> {
   const { topic, gone, ...rest } = wanted
   const group = await groupFor(services, wanted)
-  const { lites, changed } = services.clients.lite.of(clientId)
+  const { lites, polls } = services.clients.lite.of(clientId)
   const asks = byOwner(services, topic).flatMap((partitions): readonly Ask[] => {
     const own = new Map(partitions.map((partition): [number, string[]] => [partition, []]))
     for (const lite of lites) own.get(queueOfLite(services, topic, lite))?.push(lite)
@@ -100,18 +100,19 @@ export async function receiveLite(
     }
     return [ask]
   })
-  const ends = AbortSignal.any([gone, changed])
-  if (asks.length > 0) {
-    return keepFitting(services, wanted, await firstOf(asks, { ...wanted, gone: ends }))
+  // Each poll has a controller of its own: on Node 20 a signal never forgets those that `any` has made of it.
+  const poll = new AbortController()
+  const ends = AbortSignal.any([gone, poll.signal])
+  polls.add(poll)
+  try {
+    if (asks.length > 0) {
+      return keepFitting(services, wanted, await firstOf(asks, { ...wanted, gone: ends }))
+    }
+    if (!ends.aborted) await watch(() => [], ends).within(wanted.waitMs, services.clock)
+    return []
+  } finally {
+    polls.delete(poll)
   }
-  await new Promise<void>((resolve) => {
-    const timer = services.clock.after(wanted.waitMs, resolve)
-    ends.addEventListener('abort', () => {
-      timer.cancel()
-      resolve()
-    })
-  })
-  return []
 }
 
 /** The client may have gone, or unsubscribed, while the owner answered. Others need not wait for those messages. */
