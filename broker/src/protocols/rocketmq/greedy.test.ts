@@ -9,6 +9,7 @@ import { words } from './http2/frames.ts'
 import {
   ACKNOWLEDGED_MAX,
   BATCH_ENTRIES_MAX,
+  CHARGED_BYTES_MAX,
   JSON_BYTES_MAX,
   LOCKED_MAX,
   PACED_AT_ONCE,
@@ -129,4 +130,14 @@ test.each([
 ] as const)('"%s" refuses too large a %s', async (why, name, fields, body) => {
   const { remark } = await bench.ask(client, REQUEST[name], { ...FIELDS, ...fields }, body)
   expect(remark).toContain(why)
+})
+
+test('messages that are sent back count with their bodies until they are stored', async () => {
+  await bench.ask(client, REQUEST.sendMessage, FIELDS, LARGE)
+  const keep = vi.spyOn(bench.services, 'keepLater').mockReturnValue(new Promise(() => undefined))
+  const fields = { ...FIELDS, group: 'g', originTopic: 't' }
+  for (let i = 0; i < 200; i++) client.send(REQUEST.consumerSendBack, fields)
+  await commits(20)
+  expect(keep).toHaveBeenCalledTimes(CHARGED_BYTES_MAX / LARGE.length - 1)
+  expect(client.received.at(-1)?.code).toBe(RESPONSE.systemBusy)
 })

@@ -14,6 +14,8 @@ export const GROUP_CHARACTERS_MAX = 255
 
 /** Bytes of requests of a connection that are not answered yet; behind them the socket is not read. */
 export const REQUEST_BYTES_AT_ONCE = 32 * 1024 * 1024
+/** Requests that were read already may grow to this together; one that would hold a stored body beyond it is refused. */
+export const CHARGED_BYTES_MAX = 4 * REQUEST_BYTES_AT_ONCE
 /** A request counts with this many bytes more than it has: a small one takes about so much memory while it waits. */
 export const REQUEST_OVERHEAD_BYTES = 1024
 /** After so many bytes of requests or answers of one connection, other clients have their turn. */

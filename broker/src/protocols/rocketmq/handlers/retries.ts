@@ -4,7 +4,7 @@ import { type Answer, askerOf, authorize, type Call, numberField, textField } fr
 import { bury } from '../dead-letters.ts'
 import { levelMs } from '../delays.ts'
 import { RocketMqError } from '../errors.ts'
-import { RETRIES_MAX } from '../limits.ts'
+import { CHARGED_BYTES_MAX, RETRIES_MAX } from '../limits.ts'
 import { type MessageContent, propertyIn, withProperties } from '../mapping.ts'
 import {
   decodePosition,
@@ -36,6 +36,9 @@ export async function consumerSendBack(call: Call): Promise<Answer> {
   }
   // The copy goes where the client may read it.
   authorize(call, 'read', from.name)
+  if (call.charge(content.body.length) > CHARGED_BYTES_MAX) {
+    throw new RocketMqError('systemBusy', 'too many bytes are sent back at once')
+  }
   const level = numberField(call, 'delayLevel', 0)
   const retriesMax = numberField(call, 'maxReconsumeTimes', RETRIES_MAX)
   const properties = withProperties(content.properties, {
