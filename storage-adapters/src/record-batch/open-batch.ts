@@ -43,8 +43,17 @@ export function openRecordBatch(batch: Uint8Array): StoredRecord[] {
   return decodeRecords(batch, { bytes: read(batch.subarray(batchHeaderBytes)), from: 0 })
 }
 
-function readWith(read: (bytes: Uint8Array, output: Output) => void, bytes: Uint8Array): Buffer {
-  const output = new Output(BYTES_MAX)
+/** Reads frames of the codec into a buffer of just their size. Throws RecordBatchError: TOO_LARGE, MALFORMED. */
+export function decompress(codec: 'lz4' | 'zstd', bytes: Uint8Array, bytesMax: number): Buffer {
+  return Buffer.from(readWith(codec === 'lz4' ? readLz4 : readZstd, bytes, bytesMax))
+}
+
+function readWith(
+  read: (bytes: Uint8Array, output: Output) => void,
+  bytes: Uint8Array,
+  bytesMax = BYTES_MAX,
+): Buffer {
+  const output = new Output(bytesMax)
   read(bytes, output)
   return output.finish()
 }

@@ -254,6 +254,15 @@ public class RocketMqScenarios {
     with.setFlag(7);
     producer.send(with);
     wanted.add(new String(large));
+    List<String> codecs = Arrays.asList("LZ4", "ZSTD");
+    for (String codec : codecs) {
+      System.setProperty("rocketmq.message.compressType", codec);
+      DefaultMQProducer compressing = producer();
+      System.clearProperty("rocketmq.message.compressType");
+      compressing.send(new Message(topic, (codec + new String(large)).getBytes()));
+      compressing.shutdown();
+      wanted.add(codec + new String(large));
+    }
     Set<String> seen = ConcurrentHashMap.newKeySet();
     Map<String, MessageExt> messages = new ConcurrentHashMap<>();
     DefaultMQPushConsumer consumer = consumer("senders");
@@ -271,6 +280,9 @@ public class RocketMqScenarios {
     check(sync.getMsgId().equals(first.getMsgId()), "the id that the producer was told");
     check("T".equals(sync.getTags()) && "key-sync".equals(sync.getKeys()), "tag and key");
     check(sync.getBornTimestamp() > 0 && sync.getStoreTimestamp() >= sync.getBornTimestamp(), "times");
+    for (String codec : codecs) {
+      check(messages.get(codec + new String(large)).getStoreSize() > large.length, codec + " is undone for other protocols");
+    }
     MessageExt back = messages.get(new String(large));
     check("blue".equals(back.getUserProperty("colour")) && back.getFlag() == 7, "property and flag");
     producer.shutdown();

@@ -175,3 +175,19 @@ describe('the properties of a record', () => {
     expect(matches({ ...record, offset: 0 })).toBe(true)
   })
 })
+
+test.each([
+  ['a short host', 0, 3],
+  ['no host', 0, 0],
+  ['a long host', 0, 255],
+  ['the flag of an IPv6 producer', 0x10, 8],
+  ['the flag of an IPv6 broker', 0x20, 8],
+])('a record that claims %s does not shift the fields of an answer', async (_, sysFlag, length) => {
+  const own = Buffer.alloc(22 + length, 'a').fill(0, 0, 22)
+  own[0] = 1
+  own[8] = sysFlag
+  own[21] = length
+  await write([{ ...recordOf(1), headers: [['rocketmq-properties', own]] }, recordOf(2)])
+  const shown = (await popped()).map(({ topic, body }) => `${topic} ${body.length}`)
+  expect(shown).toEqual(['orders 1', 'orders 2'])
+})

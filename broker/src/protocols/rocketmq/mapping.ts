@@ -6,8 +6,9 @@
 import { isUtf8 } from 'node:buffer'
 import { crc32, inflateSync } from 'node:zlib'
 import { HEADER } from '../../core/queues/headers.ts'
-import type { NewRecord, StoredRecord } from '../../core/topics/topic-logs.ts'
+import { decompress, type NewRecord, type StoredRecord } from '../../core/topics/topic-logs.ts'
 import {
+  isHost,
   joinProperties,
   NAME_END,
   PROPERTIES_BYTES_MAX,
@@ -117,12 +118,13 @@ function contentOf(record: StoredRecord): Omit<MessageContent, 'properties' | 'b
   }
   const bytes = bufferOf(found)
   const hostEnd = OWN_BYTES + (bytes[21] as number)
+  const host = bytes.subarray(OWN_BYTES, hostEnd)
   return {
     flag: bytes.readInt32BE(1),
     sysFlag: bytes.readInt32BE(5),
     bornMs: tellableMs(bytes.readUInt32BE(9) * 2 ** 32 + bytes.readUInt32BE(13)),
     reconsumeTimes: bytes.readInt32BE(17),
-    bornHost: bytes.subarray(OWN_BYTES, hostEnd),
+    bornHost: isHost(host) ? host : NOWHERE,
     apart: bytes.toString('utf8', hostEnd),
   }
 }
@@ -288,20 +290,22 @@ export function encodeCheck(
   return { message: bytes.toString('base64'), uniqueKey }
 }
 
-const ZLIB: readonly number[] = [0, 3 << 8]
+/** By the bits of `compressionMask`. Old clients know only zlib, and set none. */
+const CODECS = ['zlib', 'lz4', 'zstd', 'zlib'] as const
 
-/**
- * The body as its producer had it, for consumers of every protocol, where its compression can be undone. Throws
- * RocketMqError messageIllegal.
- */
+/** The body as its producer had it, for consumers of every protocol. Throws RocketMqError messageIllegal. */
 export function uncompressed(
   body: Buffer,
   sysFlag: number,
 ): { readonly body: Buffer; readonly sysFlag: number } {
-  const isZlib = ZLIB.includes(sysFlag & SYS_FLAG.compressionMask)
-  if ((sysFlag & SYS_FLAG.compressed) === 0 || !isZlib) return { body, sysFlag }
+  const codec = CODECS[(sysFlag & SYS_FLAG.compressionMask) >> 8]
+  if ((sysFlag & SYS_FLAG.compressed) === 0) return { body, sysFlag }
+  if (codec === undefined) throw new RocketMqError('messageIllegal', 'an unknown compression')
   try {
-    const whole = inflateSync(body, { maxOutputLength: BODY_BYTES_MAX })
+    const whole =
+      codec === 'zlib'
+        ? inflateSync(body, { maxOutputLength: BODY_BYTES_MAX })
+        : decompress(codec, body, BODY_BYTES_MAX)
     return { body: whole, sysFlag: sysFlag & ~(SYS_FLAG.compressed | SYS_FLAG.compressionMask) }
   } catch {
     throw new RocketMqError('messageIllegal', 'the body is not what its flags say, or too large')

@@ -49,8 +49,15 @@ const MAGIC = 0xdaa3_20a7
 /** Everything but hosts, body, topic and properties. */
 const FIXED_BYTES = 4 * 5 + 8 * 2 + 4 + 8 + 8 + 4 + 8 + 4 + 1 + 2
 const HOST_BYTES = 8
+const HOST_V6_BYTES = 20
+/** Readers take the lengths of the hosts from these, so a producer's word does not count. */
+const HOST_FLAGS = SYS_FLAG.bornHostV6 | SYS_FLAG.storeHostV6
 /** The length of properties has 16 bits, signed. */
 export const PROPERTIES_BYTES_MAX = 0x7fff
+
+export function isHost({ length }: Uint8Array): boolean {
+  return length === HOST_BYTES || length === HOST_V6_BYTES
+}
 
 export function storedBytes(message: StoredMessage): number {
   const { bornHost, storeHost, body, topic, properties } = message
@@ -75,7 +82,7 @@ export function writeStored(
   at = target.writeInt32BE(message.flag, at)
   at = writeNumber(target, at, message.queueOffset)
   at = writeWide(target, at, position)
-  at = target.writeInt32BE(message.sysFlag | v6, at)
+  at = target.writeInt32BE((message.sysFlag & ~HOST_FLAGS) | v6, at)
   at = writeNumber(target, at, message.bornMs)
   target.set(bornHost, at)
   at = writeNumber(target, at + bornHost.length, message.storedMs)
@@ -140,7 +147,7 @@ function readOne(bytes: Buffer, start: number): StoredMessage {
 }
 
 function hostBytes(sysFlag: number, bit: number): number {
-  return (sysFlag & bit) === 0 ? HOST_BYTES : HOST_BYTES + 12
+  return (sysFlag & bit) === 0 ? HOST_BYTES : HOST_V6_BYTES
 }
 
 function readWide(bytes: Buffer, at: number): Wide {
