@@ -7,7 +7,7 @@ import { HEADER, headerOf } from '../queues/headers.ts'
 import type { Segment } from './segments.ts'
 
 const BITS_A_KEY = 12
-const PROBES = 4
+const PROBES = [0, 1, 2, 3]
 /** A segment with more has no filter: they would take more memory than they are worth. */
 const KEYS_MAX = 2 ** 16
 const SPACE = 32
@@ -79,7 +79,7 @@ export async function nextWithKey(
 function bitsOf(hash: number, { length }: Uint8Array): readonly number[] {
   // The high bits: the first probe goes by the low ones.
   const step = (Math.imul(hash, 0x9e3779b1) >>> 12) | 1
-  return Array.from({ length: PROBES }, (_, at) => ((hash + at * step) >>> 0) % (length * 8))
+  return PROBES.map((at) => ((hash + at * step) >>> 0) % (length * 8))
 }
 
 /** FNV-1a with a finishing mix. Never change this: stored filters are read by it. */

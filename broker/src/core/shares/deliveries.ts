@@ -364,7 +364,10 @@ export class Deliveries {
       Object.assign(run, { state: 'available', member: '', count: run.count - 1 })
     else if (verdict === 'release') this.#free(run)
     else if (verdict === 'reject') this.#giveUp(run, 'rejected')
-    else Object.assign(run, { state: 'done', member: '' })
+    else {
+      run.state = 'done'
+      run.member = ''
+    }
   }
 
   #free(run: Run): void {
@@ -417,8 +420,8 @@ export class Deliveries {
   /** No run begins before the offset and ends after it. */
   #split(offset: number): void {
     const at = this.#runs.findIndex((run) => run.first < offset && run.last >= offset)
-    const run = this.#runs[at]
-    if (run === undefined) return
+    if (at < 0) return
+    const run = this.#runs[at] as Run
     const { last, state, count, member, keeper, untilMs } = run
     this.#runs.splice(at + 1, 0, { first: offset, last, state, count, member, keeper, untilMs })
     run.last = offset - 1
@@ -426,21 +429,19 @@ export class Deliveries {
 
   /** The start moves over what is done, and neighbours that are done are one. */
   #advance(): void {
-    let done = 0
-    while (this.#runs[done]?.state === 'done') done++
-    const last = this.#runs[done - 1]
-    if (last !== undefined) this.#start = last.last + 1
-    const rest: Run[] = []
-    for (const run of this.#runs.slice(done)) {
-      const before = rest.at(-1)
+    const runs = this.#runs
+    let kept = 0
+    for (const run of runs) {
+      const before = kept === 0 ? undefined : runs[kept - 1]
       const isAlike =
         before !== undefined &&
         before.state === run.state &&
         (run.state === 'done' || (run.state === 'available' && before.count === run.count))
       if (isAlike) before.last = run.last
-      else rest.push(run)
+      else if (kept === 0 && run.state === 'done') this.#start = run.last + 1
+      else runs[kept++] = run
     }
-    this.#runs = rest
+    while (runs.length > kept) runs.pop()
   }
 }
 

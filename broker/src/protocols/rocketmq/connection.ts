@@ -13,9 +13,10 @@ import type { Channel, Push, RemoteCheck } from './clients.ts'
 import { Frames } from './codec/frames.ts'
 import {
   decodeCommand,
-  encodeCommand,
+  encodeHead,
   type Fields,
   FLAG,
+  NO_FIELDS,
   type RemotingCommand,
   RemotingError,
 } from './codec/remoting-command.ts'
@@ -65,7 +66,6 @@ const NEVER = new AbortController().signal
 /** Between two looks whether a client that was sent away may stay, ms. */
 const REFUSED_MS = 1_000
 const NO_BYTES = Buffer.alloc(0)
-const NO_FIELDS = {}
 
 export class RocketMqConnection implements Channel {
   readonly id: string
@@ -338,8 +338,10 @@ export class RocketMqConnection implements Channel {
   }
 
   #send(command: RemotingCommand): void {
-    const frame = encodeCommand(command)
-    this.#outbox.slice(frame, 0, frame.length)
+    const head = encodeHead(command)
+    const { body } = command
+    this.#outbox.slice(head, 0, head.length)
+    if (body.length > 0) this.#outbox.slice(body, 0, body.length)
     if (this.#outbox.pendingBytes > UNSENT_BYTES_MAX) this.#endPolls()
   }
 

@@ -8,7 +8,7 @@ import { batchOf, recordOf } from '../../testing/log-fixtures.ts'
 import { RocketMqBench } from '../../testing/rocketmq-fixtures.ts'
 import { settle } from '../../testing/virtual-clock.ts'
 import { shardOfGroup } from './call.ts'
-import { joinProperties, SYS_FLAG } from './codec/stored-message.ts'
+import { joinProperties, readOne, SYS_FLAG } from './codec/stored-message.ts'
 import { decodeReceipt, encodeReceipt } from './grpc/receipts.ts'
 import { POPPED_MAX } from './limits.ts'
 import type { MessageContent, Properties } from './mapping.ts'
@@ -77,7 +77,7 @@ async function take(lease: string, more: Taking = {}): Promise<readonly Received
 }
 
 function bodies(received: readonly Received[]): string[] {
-  return received.map(({ message }) => Buffer.from(message.body).toString()).sort()
+  return received.map(({ bytes }) => Buffer.from(readOne(bytes).body).toString()).sort()
 }
 
 async function ack(
@@ -170,7 +170,7 @@ describe('a lease', () => {
     ] as const
     await send('a', 0, { properties })
     const [received] = await take('one')
-    expect(String(received?.message.properties)).toContain(joinProperties(properties))
+    expect(String(readOne(received!.bytes).properties)).toContain(joinProperties(properties))
   })
 
   test('hides a message from others until it ends, or the message is acknowledged', async () => {
@@ -184,7 +184,7 @@ describe('a lease', () => {
     await bench.logs.clock.advance(LOCK_MS + 1)
     const again = await take('three')
     expect(again).toMatchObject([{ offset: second.offset, count: 2 }])
-    expect(again[0]?.message.reconsumeTimes).toBe(1)
+    expect(readOne(again[0]!.bytes).reconsumeTimes).toBe(1)
     expect(await ack(second, 'one')).toBe(false)
     expect(await ack(second, 'three')).toBe(true)
     expect(await ack(second, 'three')).toBe(true)
@@ -408,7 +408,11 @@ test('priorities are received from the highest on, also those that come again', 
   expect(bodies(await take('b', one))).toEqual(['1'])
   await bench.logs.clock.advance(LOCK_MS + 1)
   const again = await take('c', { name: 'urgent' })
-  expect(again.map(({ message }) => String(Buffer.from(message.body)))).toEqual(['7', '1', '0'])
+  expect(again.map(({ bytes }) => String(Buffer.from(readOne(bytes).body)))).toEqual([
+    '7',
+    '1',
+    '0',
+  ])
 })
 
 describe('a message of a transaction', () => {

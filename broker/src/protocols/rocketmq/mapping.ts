@@ -125,7 +125,7 @@ function contentOf(record: StoredRecord): Omit<MessageContent, 'properties' | 'b
     bornMs: tellableMs(bytes.readUInt32BE(9) * 2 ** 32 + bytes.readUInt32BE(13)),
     reconsumeTimes: bytes.readInt32BE(17),
     bornHost: isHost(host) ? host : NOWHERE,
-    apart: bytes.toString('utf8', hostEnd),
+    apart: hostEnd < bytes.length ? bytes.toString('utf8', hostEnd) : '',
   }
 }
 
@@ -173,7 +173,8 @@ function bufferOf(bytes: Uint8Array): Buffer {
 /** Whether the bytes can be the value of a property as they are. */
 function isText(bytes: Buffer): boolean {
   let bits = 0
-  for (const byte of bytes) {
+  for (let at = 0; at < bytes.length; at++) {
+    const byte = bytes[at] as number
     if (byte === NAME_END || byte === VALUE_END) return false
     bits |= byte
   }

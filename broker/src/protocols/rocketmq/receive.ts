@@ -4,14 +4,12 @@
  */
 import type { Topic } from '../../core/topics/topic-logs.ts'
 import { authorizeGroup, type Services } from './call.ts'
-import { readStored, type StoredMessage, storedBytes } from './codec/stored-message.ts'
 import { liteGroupOf } from './shards/lite-groups.ts'
 import { countInAnswer, watch } from './shards/partitions.ts'
 import type { PopAsked, Popped } from './shards/pops.ts'
 import { hasPriorities, queueOfLite } from './topic-types.ts'
 
 export interface Received extends Popped {
-  readonly message: StoredMessage
   /** The message as clients over Remoting take it. */
   readonly bytes: Buffer
   /** The lite topic; empty: none. */
@@ -187,11 +185,10 @@ async function groupFor(
 
 function messagesIn(popped: readonly Popped[], bytes: Buffer = NO_BYTES): readonly Received[] {
   let from = 0
-  return readStored(bytes).map((message, at) => {
-    const whole = bytes.subarray(from, from + storedBytes(message))
+  return popped.map(({ partition, offset, count }) => {
+    const whole = bytes.subarray(from, from + bytes.readUInt32BE(from))
     from += whole.length
-    const { partition, offset, count } = popped[at] as Popped
-    return { partition, offset, count, message, bytes: whole, lite: '' }
+    return { partition, offset, count, bytes: whole, lite: '' }
   })
 }
 

@@ -34,7 +34,7 @@ export const FLAG = { response: 1, oneWay: 2 } as const
 export const HEADER_BYTES_MAX = 1024 * 1024
 
 const BINARY = 1
-const NO_FIELDS: Fields = {}
+export const NO_FIELDS: Fields = {}
 /** Code, language, version, opaque, flag, and the lengths of remark and fields. */
 const BINARY_HEAD_BYTES = 2 + 1 + 2 + 4 + 4 + 4 + 4
 /** By their numbers in binary headers. */
@@ -42,7 +42,6 @@ export const LANGUAGES: readonly string[] = [
   ...['JAVA', 'CPP', 'DOTNET', 'PYTHON', 'DELPHI', 'ERLANG', 'RUBY', 'OTHER', 'HTTP', 'GO', 'PHP'],
   ...['OMS', 'RUST', 'NODE_JS'],
 ]
-const LANGUAGE = 'JAVA'
 const LANGUAGE_CODE = 0
 
 /** `frame`: without its length. Throws RemotingError. */
@@ -53,17 +52,16 @@ export function decodeCommand(frame: Buffer): RemotingCommand {
   const length = word & 0xff_ffff
   if (4 + length > frame.length) throw new RemotingError('the header is longer than the command')
   if (length > HEADER_BYTES_MAX) throw new RemotingError(`a header of ${length} bytes`)
-  const header = frame.subarray(4, 4 + length)
   const body = frame.subarray(4 + length)
-  if (form === BINARY) return decodeBinary(header, body)
+  if (form === BINARY) return decodeBinary(frame.subarray(4, 4 + length), body)
   if (form !== 0) throw new RemotingError(`a header of the unknown form ${form}`)
-  return decodeJson(header, body)
+  return decodeJson(frame.toString('utf8', 4, 4 + length), body)
 }
 
-function decodeJson(header: Buffer, body: Buffer): RemotingCommand {
+function decodeJson(header: string, body: Buffer): RemotingCommand {
   let read: unknown
   try {
-    read = JSON.parse(header.toString())
+    read = JSON.parse(header)
   } catch {
     throw new RemotingError('the header is no JSON')
   }
@@ -93,7 +91,9 @@ function isInteger(value: unknown): value is number {
 /** Some clients send numbers and truth values as such. */
 function fieldsOf(given: unknown): Fields {
   if (typeof given !== 'object' || given === null) return NO_FIELDS
-  if (Object.values(given).every((value) => typeof value === 'string')) return given as Fields
+  let isText = true
+  for (const name in given) isText &&= typeof (given as Fields)[name] === 'string'
+  if (isText) return given as Fields
   const fields: Record<string, string> = Object.create(null)
   for (const [name, value] of Object.entries(given)) {
     if (typeof value === 'string') fields[name] = value
@@ -139,28 +139,25 @@ function decodeFields(bytes: Buffer): Fields {
 
 /** With its length, ready to be sent. */
 export function encodeCommand(command: RemotingCommand): Buffer {
-  const { body, isBinary } = command
-  const header = isBinary ? encodeBinary(command) : encodeJson(command)
-  const frame = Buffer.allocUnsafe(8 + header.length + body.length)
-  frame.writeUInt32BE(4 + header.length + body.length, 0)
-  frame.writeUInt32BE(((isBinary ? BINARY : 0) << 24) | header.length, 4)
-  frame.set(header, 8)
-  frame.set(body, 8 + header.length)
-  return frame
+  return Buffer.concat([encodeHead(command), command.body])
 }
 
-function encodeJson({ code, opaque, flag, version, remark, fields }: RemotingCommand): Buffer {
-  const text = JSON.stringify({
-    code,
-    extFields: fields,
-    flag,
-    language: LANGUAGE,
-    opaque,
-    remark: remark === '' ? undefined : remark,
-    serializeTypeCurrentRPC: 'JSON',
-    version,
-  })
-  return Buffer.from(text)
+/** All that comes before the body. */
+export function encodeHead(command: RemotingCommand): Buffer {
+  const { body, isBinary } = command
+  const head = isBinary ? encodeBinary(command) : Buffer.from(`${LENGTHS}${encodeJson(command)}`)
+  head.writeUInt32BE(head.length - 4 + body.length, 0)
+  head.writeUInt32BE(((isBinary ? BINARY : 0) << 24) | (head.length - LENGTHS.length), 4)
+  return head
+}
+
+/** Room for the two lengths. */
+const LENGTHS = '\0'.repeat(8)
+
+function encodeJson({ code, opaque, flag, version, remark, fields }: RemotingCommand): string {
+  const named = fields === NO_FIELDS ? '{}' : JSON.stringify(fields)
+  const note = remark === '' ? '' : `,"remark":${JSON.stringify(remark)}`
+  return `{"code":${code},"extFields":${named},"flag":${flag},"language":"JAVA","opaque":${opaque}${note},"serializeTypeCurrentRPC":"JSON","version":${version}}`
 }
 
 function encodeBinary({ code, opaque, flag, version, remark, fields }: RemotingCommand): Buffer {
@@ -185,5 +182,5 @@ function encodeBinary({ code, opaque, flag, version, remark, fields }: RemotingC
   head.writeInt32BE(note.length, 13)
   head.set(note, 17)
   head.writeInt32BE(all.length, 17 + note.length)
-  return Buffer.concat([head, all])
+  return Buffer.concat([Buffer.from(LENGTHS), head, all])
 }

@@ -117,7 +117,7 @@ export function readStored(bytes: Buffer): readonly StoredMessage[] {
   return messages
 }
 
-function readOne(bytes: Buffer, start: number): StoredMessage {
+export function readOne(bytes: Buffer, start = 0): StoredMessage {
   const sysFlag = bytes.readInt32BE(start + 36)
   const bornBytes = hostBytes(sysFlag, SYS_FLAG.bornHostV6)
   const storeBytes = hostBytes(sysFlag, SYS_FLAG.storeHostV6)
@@ -173,5 +173,7 @@ export function parseProperties(text: string): [name: string, value: string][] {
 }
 
 export function joinProperties(properties: readonly (readonly [string, string])[]): string {
-  return properties.map(([name, value]) => `${name}\u0001${value}\u0002`).join('')
+  let text = ''
+  for (const [name, value] of properties) text += `${name}\u0001${value}\u0002`
+  return text
 }

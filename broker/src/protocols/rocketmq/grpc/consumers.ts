@@ -15,6 +15,7 @@ import {
   type Resource,
 } from '@robust/proto/rocketmq'
 import { askerOf } from '../call.ts'
+import { readOne } from '../codec/stored-message.ts'
 import { type Filter, filterOf } from '../filters.ts'
 import type { ServerCall } from '../http2/grpc.ts'
 import { ACKNOWLEDGED_MAX } from '../limits.ts'
@@ -76,13 +77,16 @@ export async function receiveMessage(call: GrpcCall, stream: Stream): Promise<vo
   const none = { code: Code.MESSAGE_NOT_FOUND, message: 'there is no new message' }
   const write = (content: ReceiveMessageResponse['content']) => stream.write({ content })
   write({ $case: 'status', value: received.length === 0 ? none : OK })
-  for (const { message, bytes, partition, offset, count, lite } of received) {
+  for (const { bytes, partition, offset, count, lite } of received) {
     services.counts.messagesOut++
     traceDelivered(services.tracing, bytes, group)
     if (count > 1) services.counts.redelivered++
     const handle = encodeReceipt({ topic: topic.id, partition, offset, lease, lite })
     const given = { handle, count, invisibleMs: lockMs }
-    write({ $case: 'message', value: toMessage(message, { topic: resource as Resource, given }) })
+    write({
+      $case: 'message',
+      value: toMessage(readOne(bytes), { topic: resource as Resource, given }),
+    })
   }
   write({ $case: 'deliveryTimestamp', value: new Date(services.clock.wallMs()) })
 }

@@ -1,6 +1,6 @@
 /** Lite topics over Remoting: subscriptions, and messages under a lease. They are acknowledged like those of any pop. */
 import { type Answer, authorize, type Call, jsonBody, numberField, textField } from '../call.ts'
-import { parseProperties } from '../codec/stored-message.ts'
+import { parseProperties, readOne } from '../codec/stored-message.ts'
 import { RocketMqError } from '../errors.ts'
 import { GROUP_CHARACTERS_MAX } from '../limits.ts'
 import { type Beginning, liteName, subscribeLite } from '../lite.ts'
@@ -97,7 +97,8 @@ export async function popLite(call: Call): Promise<Answer> {
 }
 
 /** The client makes the handle of a message from these two properties, so they come first and are never cut off. */
-function withLiteQueue({ message, lite, offset }: Received): Pick<Received, 'bytes'> {
+function withLiteQueue({ bytes, lite, offset }: Received): Pick<Received, 'bytes'> {
+  const message = readOne(bytes)
   const own = {
     [PROPERTY.liteQueue]: `%LMQ%$${message.topic}$${lite}`,
     [PROPERTY.liteOffset]: String(offset),

@@ -134,7 +134,10 @@ function leased(call: Call) {
 export async function ackMessage(call: Call): Promise<Answer> {
   const { shard, asked } = leased(call)
   const { calls, counts } = call.services
-  const { isDone } = await calls.ask(shard, ['settle', { verdict: 'accept', ...asked }])
+  const { topic, partition, offset, group, lease } = asked
+  // A spread would cost a fiftieth of the message.
+  const accepted = { topic, partition, offset, group, lease, verdict: 'accept' } as const
+  const { isDone } = await calls.ask(shard, ['settle', accepted])
   if (!isDone) throw new RocketMqError('invalidParameter', 'the message was given to another')
   counts.acknowledged++
   return {}

@@ -9,7 +9,8 @@ export function liteGroupOf(group: string, lite: string): string {
 
 /** The group itself. */
 export function plainGroupOf(group: string): string {
-  return group.split(SEPARATOR, 1)[0] ?? group
+  const end = group.indexOf(SEPARATOR)
+  return end < 0 ? group : group.slice(0, end)
 }
 
 export function isLiteGroup(group: string): boolean {

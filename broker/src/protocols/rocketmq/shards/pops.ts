@@ -134,6 +134,7 @@ interface Collecting {
 /** Groups of other protocols may have the same names. */
 const PREFIX = 'rocketmq/'
 const LOCK_MS = 60_000
+const OPENED_IN_TURN_MAX = 32
 /** They are all one group of that name: nothing begins anew but by a new topic. */
 const ORIGIN = { groupId: '', resets: 0, startOffset: undefined }
 
@@ -144,6 +145,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
   #retriesMax = new Map<string, number>()
   /** The same of as many groups before those, and of all that have a queue open: their leases end without a request. */
   #retriesBefore = new Map<string, number>()
+  readonly #openedInTurn: { by: Leased; queue: Promise<Queue | undefined> }[] = []
 
   constructor(options: PopsOptions) {
     this.#options = options
@@ -324,11 +326,24 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
 
   /** Rejects with BrokerError UNAVAILABLE. */
   async #settle(leased: Leased, verdict: Verdict, holder: Holder): Promise<{ isDone: boolean }> {
-    const queue = await this.open(leased)
+    const queue = await this.#openOnce(leased)
     if (queue === undefined) throw new BrokerError('UNAVAILABLE', 'the queue is not served here')
     const outcome = await queue.share.settle(holder, [verdictOn(leased.offset, verdict)])
     if (outcome === 'lost') throw new BrokerError('UNAVAILABLE', 'the queue has another owner')
     return { isDone: outcome === 'done' }
+  }
+
+  /** Consumers settle each message by a request of its own, and those of a turn are for few queues. */
+  #openOnce(leased: Leased): Promise<Queue | undefined> {
+    const { group, topic, partition } = leased
+    const recent = this.#openedInTurn
+    for (const { by, queue } of recent) {
+      if (by.partition === partition && by.topic === topic && by.group === group) return queue
+    }
+    if (recent.length === 0) this.#options.clock.defer(() => recent.splice(0))
+    const queue = this.open(leased)
+    if (recent.length < OPENED_IN_TURN_MAX) recent.push({ by: leased, queue })
+    return queue
   }
 
   readonly progress: Answering['progress'] = async ({ group, topic: id, partition }) => {
