@@ -2,7 +2,7 @@
 import { expect, test, vi } from 'vitest'
 import { AmqpBench } from '../../testing/amqp-fixtures.ts'
 import { eventually, settle } from '../../testing/virtual-clock.ts'
-import { UNCOMMITTED_BYTES_MAX, UNSENT_BYTES_MAX } from './limits.ts'
+import { UNCOMMITTED_BYTES_MAX, UNREAD_BYTES_MAX, UNSENT_BYTES_MAX } from './limits.ts'
 import { AmqpSession } from './session.ts'
 
 test('a client that gets one message again and again waits until it has read', async () => {
@@ -47,4 +47,17 @@ test('empty messages count for the transactions of all channels, until those end
   await client.ask(1, 'tx.commit')
   expect(client.take('channel.close')).toMatchObject([{ channel: 2, replyCode: 506 }])
   expect(session.uncommittedBytes).toBe(before)
+})
+
+test('a publisher that does not read its returned messages is not read, until it does', async () => {
+  const client = await new AmqpBench().client()
+  const body = Buffer.alloc(1_000_000)
+  const read = client.stream.stall()
+  for (let sent = 0; sent < 80; sent++) {
+    client.publish(1, { routingKey: 'nowhere', mandatory: true, body })
+    await settle()
+  }
+  expect(client.stream.writableLength).toBeLessThan(UNREAD_BYTES_MAX + 3 * body.length)
+  read()
+  await eventually(() => client.answers.filter(({ name }) => name === 'basic.return').length === 80)
 })

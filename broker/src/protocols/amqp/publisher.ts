@@ -311,6 +311,7 @@ export class Publisher {
       { method, properties, body },
       { channel: id, frameBytesMax: session.frameBytesMax },
     )
+    session.transport.answered(method.length + properties.length + body.length)
   }
 
   #reply(published: Published): void {

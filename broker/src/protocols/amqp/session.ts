@@ -42,7 +42,7 @@ export interface Transport {
   readonly outbox: Outbox
   /** Reads when nothing holds it back any more. */
   hold(cause: number, on: boolean): void
-  /** A frame that is no message was put in the outbox. */
+  /** An answer was put in the outbox. A returned message is one, and a delivery is none. */
   answered(bytes: number): void
   /** Publishers are to be read slower. */
   pauseReading(ms: number): void
