@@ -75,7 +75,7 @@ class MemoryQueue {
   taker(): MemoryConsumer | undefined {
     const { singleConsumer } = this.known.policy
     const able = (singleConsumer ? this.visible.slice(0, 1) : this.consumers).filter(
-      ({ credit, isCancelled }) => credit > 0 && !isCancelled,
+      ({ credit, isCancelled, isPaused }) => credit > 0 && !isCancelled && !isPaused,
     )
     const highest = Math.max(...able.map(({ options }) => options.priority))
     const first = able.filter(({ options }) => options.priority === highest)
@@ -91,6 +91,7 @@ class MemoryConsumer implements QueueConsumer {
   readonly held = new Set<number>()
   credit: number
   isCancelled = false
+  isPaused = false
 
   constructor(broker: MemoryBroker, queue: MemoryQueue, options: ConsumeOptions) {
     this.#broker = broker
@@ -104,9 +105,14 @@ class MemoryConsumer implements QueueConsumer {
     this.#broker.push(this.queue)
   }
 
-  pause(): void {}
+  pause(): void {
+    this.isPaused = true
+  }
 
-  resume(): void {}
+  resume(): void {
+    this.isPaused = false
+    this.#broker.push(this.queue)
+  }
 
   drain(): Promise<Drained> {
     this.credit = 0

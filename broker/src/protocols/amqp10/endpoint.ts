@@ -34,6 +34,7 @@ import {
   IDLE_MS,
   OWED_BYTES_MAX,
   PENDING_BYTES_MAX,
+  UNREAD_BYTES_MAX,
   UNSENT_BYTES_MAX,
 } from './limits.ts'
 import { type Composite, type CompositeOf, type Fields, FrameType } from './packets.ts'
@@ -96,6 +97,9 @@ export class Endpoint implements FrameTaker {
   begunBytes = 0
   /** Memory of the messages of streams and browsers that wait in sessions. */
   copiedBytes = 0
+  /** Memory of all messages that wait in sessions. */
+  waitingBytes = 0
+  #withheldBytes = 0
   readonly #listenerName: string
   readonly #sessions = new Map<number, Session>()
   /** Queues that end with the connection. */
@@ -457,6 +461,21 @@ export class Endpoint implements FrameTaker {
     // A link that has nothing under way would never look at its credit again.
     for (const { links } of this.#sessions.values())
       for (const link of links.values()) link.refill()
+  }
+
+  /**
+   * Answers of so many bytes more, or less, wait for a window or for credit. A client with too many is closed, since it could
+   * give neither if it were not read.
+   */
+  withhold(bytes: number): void {
+    this.#withheldBytes += bytes
+    if (bytes <= 0 || this.#withheldBytes <= UNREAD_BYTES_MAX) return
+    const text = 'too many answers wait for a window or for credit'
+    this.close(new Amqp10Error('amqp:resource-limit-exceeded', text))
+  }
+
+  get isBehind(): boolean {
+    return this.#isBehind
   }
 
   get owesAnswers(): boolean {

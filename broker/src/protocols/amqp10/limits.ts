@@ -56,12 +56,12 @@ export const BROWSED_AT_ONCE = 100
 /** Frames of one connection are handled for so long, and then others have their turn, ms. */
 export const TURN_MS = 20
 
-/** Answers to a client that is behind take at most so much memory; then it is not read. */
+/** Answers to a client that is behind take at most so much memory; then it is not read. So many may also wait for its windows. */
 export const UNREAD_BYTES_MAX = 64 * 1_048_576
 
 /**
  * With so many bytes that wait for a socket, messages that are under way are not copied into frames yet. Streams and browsers
- * are not read then, nor while so many of their bytes wait for the client's windows.
+ * are not read then, nor while so many of their bytes wait for the client's windows. Other links pause at so many of any messages.
  */
 export const UNSENT_BYTES_MAX = 32 * 1_048_576
 

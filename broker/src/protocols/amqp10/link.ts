@@ -7,6 +7,9 @@ import { Amqp10Error, asAmqp10Error } from './errors.ts'
 import { type CompositeOf, Role } from './packets.ts'
 import type { Session } from './session.ts'
 
+/** A message or an answer that waits takes about so much memory beside its bytes. */
+export const WAITING_BYTES = 1_024
+
 export interface End {
   readonly isOrderly: boolean
   readonly isClosed: boolean

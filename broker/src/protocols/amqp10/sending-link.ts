@@ -10,7 +10,7 @@ import { addressOf } from './addresses.ts'
 import { QueueBrowser } from './browser.ts'
 import { tagOf } from './delivery-tags.ts'
 import { Amqp10Error } from './errors.ts'
-import { type End, Link } from './link.ts'
+import { type End, Link, WAITING_BYTES } from './link.ts'
 import { deliveryOf, type Pieces } from './mapping.ts'
 import { annotatedOutcome, isAnnotating, outcomeOf } from './outcomes.ts'
 import { type Composite, type CompositeOf, SndSettleMode } from './packets.ts'
@@ -24,8 +24,6 @@ const RELEASED: Composite = { name: 'released' }
 const FAILED: Composite = { name: 'modified', deliveryFailed: true }
 const OPEN_TRIES_MAX = 10
 const OPEN_AGAIN_MS = 10
-/** A message that waits takes about so much memory beside its bytes. */
-const WAITING_BYTES = 1_024
 
 export class SendingLink extends Link implements DeliveringLink {
   #resolved: ResolvedSource | undefined

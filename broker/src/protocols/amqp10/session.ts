@@ -11,7 +11,7 @@ import { Amqp10Error, asAmqp10Error } from './errors.ts'
 import { attachLink } from './handlers/attach.ts'
 import { settleFor } from './handlers/disposition.ts'
 import { FRAME_BYTES_MAX, HANDLE_MAX, UNSENT_BYTES_MAX, WINDOW_FRAMES } from './limits.ts'
-import type { Link } from './link.ts'
+import { type Link, WAITING_BYTES } from './link.ts'
 import type { Pieces } from './mapping.ts'
 import { type Composite, type CompositeOf, Role } from './packets.ts'
 
@@ -42,6 +42,8 @@ interface Outgoing {
   readonly resume?: boolean
   /** Memory that was read for this link alone, as streams and browsers do. */
   readonly copiedBytes?: number
+  /** Its memory, given when it has to wait. */
+  waitingBytes?: number
   /** Given when the first frame is written. */
   deliveryId?: number
 }
@@ -69,6 +71,8 @@ export class Session {
   #waiting: (Outgoing | (() => void))[] = []
   /** Accepted messages in a row that the client was not told of yet. */
   #accepted: { first: number; last: number; state: Composite } | undefined
+  /** Some links are paused until nothing waits. */
+  #isCongested = false
   #isEnded = false
   readonly #frame: TransferHead = {
     channel: 0,
@@ -197,11 +201,22 @@ export class Session {
     if (this.#waiting.length === 0 && this.#write(outgoing)) return
     this.#waiting.push(outgoing)
     this.endpoint.copiedBytes += outgoing.copiedBytes ?? 0
+    outgoing.waitingBytes = outgoing.pieces.reduce((sum, { length }) => sum + length, WAITING_BYTES)
+    this.endpoint.waitingBytes += outgoing.waitingBytes
+    if (this.endpoint.waitingBytes <= UNSENT_BYTES_MAX) return
+    // Credit is no bound, since the client chooses it.
+    this.#isCongested = true
+    outgoing.link.pause(true)
   }
 
-  /** The message waits no longer. */
-  #release({ copiedBytes = 0 }: Outgoing): void {
-    this.endpoint.copiedBytes -= copiedBytes
+  /** It waits no longer. */
+  #release(next: Outgoing | (() => void)): void {
+    if (typeof next === 'function') {
+      this.endpoint.withhold(-WAITING_BYTES)
+      return
+    }
+    this.endpoint.waitingBytes -= next.waitingBytes ?? 0
+    this.endpoint.copiedBytes -= next.copiedBytes ?? 0
     this.endpoint.reads.goOn()
   }
 
@@ -220,22 +235,32 @@ export class Session {
 
   /** Runs behind everything that is delivered already. */
   afterDeliveries(run: () => void): void {
-    if (this.#waiting.length > 0) this.#waiting.push(run)
-    else run()
+    if (this.#waiting.length === 0) run()
+    else {
+      this.#waiting.push(run)
+      this.endpoint.withhold(WAITING_BYTES)
+    }
   }
 
   /** Writes the messages that wait, as far as the client takes them. */
   goOn(): void {
-    if (this.#waiting.length === 0) return
+    if (this.#waiting.length > 0) this.#writeWaiting()
+    if (!this.#isCongested || this.#waiting.length > 0) return
+    this.#isCongested = false
+    if (!this.endpoint.isBehind) this.pause(false)
+  }
+
+  #writeWaiting(): void {
     const waiting = this.#waiting
     this.#waiting = []
     for (const [at, next] of waiting.entries()) {
       if (typeof next === 'function') next()
-      else if (this.#write(next)) this.#release(next)
-      else {
-        this.#waiting = [...waiting.slice(at), ...this.#waiting]
+      else if (!this.#write(next)) {
+        // A flow that lets nothing pass must not cost a copy of all that waits.
+        this.#waiting = at === 0 ? waiting : [...waiting.slice(at), ...this.#waiting]
         return
       }
+      this.#release(next)
     }
   }
 
@@ -326,6 +351,7 @@ export class Session {
   }
 
   pause(on: boolean): void {
+    if (!on && this.#isCongested) return
     for (const link of this.links.values()) link.pause(on)
   }
 
@@ -342,7 +368,7 @@ export class Session {
     if (this.#isEnded) return
     this.#isEnded = true
     for (const link of [...this.links.values()]) link.lost(isOrderly)
-    for (const next of this.#waiting) if (typeof next !== 'function') this.#release(next)
+    for (const next of this.#waiting) this.#release(next)
     this.#waiting = []
     this.links.clear()
     this.unsettled.clear()

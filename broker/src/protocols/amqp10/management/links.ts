@@ -7,7 +7,7 @@ import { ByteWriter } from '../../shared/byte-writer.ts'
 import { readDescriptor, writeComposite } from '../codec/composites.ts'
 import { readValue, type Value, writeValue } from '../codec/values.ts'
 import { Amqp10Error } from '../errors.ts'
-import { Link } from '../link.ts'
+import { Link, WAITING_BYTES } from '../link.ts'
 import { SentMessage } from '../mapping.ts'
 import { type CompositeOf, Role, Section, SndSettleMode } from '../packets.ts'
 import { type Sent, TakingLink } from '../receiving-link.ts'
@@ -31,6 +31,7 @@ function answerFor({ source, target, properties }: CompositeOf<'attach'>): Promi
 export class ManagementAnswers extends Link {
   #credit = 0
   #deliveryCount = 0
+  #isPaused = false
   readonly #waiting: Buffer[] = []
 
   protected async open(): Promise<Told> {
@@ -45,14 +46,22 @@ export class ManagementAnswers extends Link {
   }
 
   answer(message: Buffer): void {
+    if (this.isGone) return
     this.#waiting.push(message)
+    this.session.endpoint.withhold(message.length + WAITING_BYTES)
+    this.#goOn()
+  }
+
+  override pause(on: boolean): void {
+    this.#isPaused = on
     this.#goOn()
   }
 
   #goOn(): void {
-    while (this.#credit > 0 && !this.isGone) {
+    while (this.#credit > 0 && !this.#isPaused && !this.isGone) {
       const message = this.#waiting.shift()
       if (message === undefined) return
+      this.session.endpoint.withhold(-message.length - WAITING_BYTES)
       if (message.length > this.messageBytesMax) {
         this.exceeded(message.length)
         return
@@ -65,7 +74,9 @@ export class ManagementAnswers extends Link {
   }
 
   protected ended(): undefined {
-    this.#waiting.length = 0
+    for (const { length } of this.#waiting.splice(0)) {
+      this.session.endpoint.withhold(-length - WAITING_BYTES)
+    }
   }
 }
 
