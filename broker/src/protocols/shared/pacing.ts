@@ -56,7 +56,7 @@ export class Turns {
 }
 
 export interface UnreadAnswersOptions {
-  readonly outbox: Pick<Outbox, 'pendingBytes'>
+  readonly outbox: Pick<Outbox, 'pendingBytes' | 'bytesWritten'>
   /** A client for which more bytes wait is behind. */
   readonly behindBytes: number
   readonly bytesMax: number
@@ -71,6 +71,8 @@ const ANSWER_BYTES = 384
 export class UnreadAnswers {
   readonly #options: UnreadAnswersOptions
   #bytes = 0
+  /** The outbox had written so many bytes when the count began. */
+  #writtenBefore = 0
 
   constructor(options: UnreadAnswersOptions) {
     this.#options = options
@@ -79,6 +81,7 @@ export class UnreadAnswers {
   add(bytes: number): void {
     const { outbox, behindBytes, bytesMax, hold } = this.#options
     if (outbox.pendingBytes <= behindBytes) return
+    if (this.#bytes === 0) this.#writtenBefore = outbox.bytesWritten
     this.#bytes += bytes + ANSWER_BYTES
     if (this.#bytes > bytesMax) hold(true)
   }
@@ -86,7 +89,9 @@ export class UnreadAnswers {
   /** The client may have read. */
   check(): void {
     const { outbox, behindBytes, bytesMax, hold } = this.#options
-    if (outbox.pendingBytes > behindBytes) return
+    // A slow subscriber may be behind for ever, so the count also begins anew when it has come to the counted answers.
+    const hasReached = outbox.bytesWritten - outbox.pendingBytes > this.#writtenBefore
+    if (outbox.pendingBytes > behindBytes && !hasReached) return
     const wasHeld = this.#bytes > bytesMax
     this.#bytes = 0
     if (wasHeld) hold(false)
