@@ -4,9 +4,10 @@ import { BareSocket, type Taker } from '@robust/proto/node-internals'
 import type { Timer } from '../../core/ports/clock.ts'
 import { afterAnswers } from '../shared/last-answers.ts'
 import { Outbox } from '../shared/outbox.ts'
+import { UnreadAnswers } from '../shared/pacing.ts'
 import { MqttError } from './codec/mqtt-error.ts'
 import { PacketReader } from './codec/packet-reader.ts'
-import { CONNECT_TIMEOUT_MS, LINGER_MS } from './limits.ts'
+import { CONNECT_TIMEOUT_MS, LINGER_MS, PENDING_BYTES_USUAL, UNREAD_BYTES_MAX } from './limits.ts'
 import type { MqttPeer } from './listeners.ts'
 import { ReasonCode } from './packets.ts'
 import { type CloseOptions, MqttSession, type SessionServices, type Transport } from './session.ts'
@@ -23,7 +24,7 @@ export interface ConnectionOptions {
 const HTTP_GET = 0x47
 
 /** Reasons not to read a client. */
-const Held = { protocol: 1, rate: 2, order: 4, leaving: 8 } as const
+const Held = { protocol: 1, rate: 2, order: 4, leaving: 8, unread: 16 } as const
 
 const CONNECTION = Symbol('connection')
 const ENDS = ['error', 'close', 'end'] as const
@@ -54,6 +55,8 @@ export class MqttConnection implements Transport, Taker {
   /** Why it is not read, as bits. */
   #held = 0
   #wait: Timer | undefined
+  /** Only a client that has been behind has it. */
+  #unread: UnreadAnswers | undefined
   #bytesPaid = 0
   #messagesPaid = 0
   /** Something has arrived since the last check. */
@@ -103,6 +106,25 @@ export class MqttConnection implements Transport, Taker {
     if (on) return
     this.#hold(Held.order, false)
     if (this.#isLost) this.lost()
+  }
+
+  waitForOrder(): void {
+    this.#hold(Held.order, true)
+  }
+
+  countAnswer(bytes: number): void {
+    if (this.outbox.pendingBytes <= PENDING_BYTES_USUAL) return
+    this.#unread ??= this.#newUnread()
+    this.#unread.add(bytes)
+  }
+
+  #newUnread(): UnreadAnswers {
+    return new UnreadAnswers({
+      outbox: this.outbox,
+      behindBytes: PENDING_BYTES_USUAL,
+      bytesMax: UNREAD_BYTES_MAX,
+      hold: (on) => this.#hold(Held.unread, on),
+    })
   }
 
   /** Reads when nothing holds it back any more. */
@@ -165,6 +187,7 @@ export class MqttConnection implements Transport, Taker {
       session.checkPace(nowMs)
       this.#atRestAfter = session.connected?.isAtRest === true ? outbox.bytesWritten : -1
     }
+    this.#unread?.check()
     this.#checkKeepAlive(nowMs)
   }
 
@@ -210,6 +233,7 @@ export class MqttConnection implements Transport, Taker {
     this.#bytesRead += chunk.length
     this.#options.services.totals.bytesIn += chunk.length
     this.#active = true
+    this.#unread?.check()
     try {
       this.#reader.push(chunk, this.session)
     } catch (error) {
@@ -220,7 +244,7 @@ export class MqttConnection implements Transport, Taker {
   }
 
   #holdOrder(): void {
-    if (this.#reader.isOrdering && this.#reader.paused) this.#hold(Held.order, true)
+    if (this.#reader.isOrdering && this.#reader.paused) this.waitForOrder()
   }
 
   /**

@@ -35,3 +35,9 @@ export const CLIENT_ID_BYTES_MAX = 4_096
 
 /** Largest WebSocket message: what the largest packet that can be allowed needs. Packets have a limit of their own. */
 export const WEB_SOCKET_MESSAGE_BYTES_MAX = 64 * 1024 * 1024
+
+/** Answers to a client that is behind take about so much memory; then it is not read. Its packet ids run out before. */
+export const UNREAD_BYTES_MAX = 64 * 1024 * 1024
+
+/** Searches for retained messages that run at once for a client: each sends a page before it waits for the client. */
+export const SEARCHES_MAX = 16

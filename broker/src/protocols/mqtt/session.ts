@@ -55,6 +55,10 @@ export interface Transport {
   setReading(reading: boolean): void
   /** While it is on nothing is read from the next PUBLISH or DISCONNECT on: something before them is not done. */
   setOrdering(on: boolean): void
+  /** Nothing at all is read until ordering is off. */
+  waitForOrder(): void
+  /** The client is sent an answer. One that leaves too many of them unread is not read either. */
+  countAnswer(bytes: number): void
   /** Nothing more is taken from the socket for so long; what has been taken goes on. */
   pauseReading(ms: number): void
   /** Seconds without a packet after which the client counts as gone; 0 never. */
@@ -95,6 +99,8 @@ export interface CloseOptions {
   /** `host:port` that the client shall use instead. */
   readonly server?: string
 }
+
+const ACK_BYTES = 4
 
 const OPEN = { reason: '', reasonCode: 0 }
 
@@ -191,6 +197,7 @@ export class MqttSession implements PacketSink, OtherSide {
   publish(view: PublishView): void {
     this.services.totals.packetsIn++
     this.#requireConnected()
+    if (view.qos > 0) this.transport.countAnswer(ACK_BYTES)
     this.#connected?.inbound.publish(view)
   }
 
@@ -198,6 +205,9 @@ export class MqttSession implements PacketSink, OtherSide {
     this.services.totals.packetsIn++
     this.#requireConnected()
     if (this.#connected === undefined) return
+    if (type === PacketType.pubrec || type === PacketType.pubrel) {
+      this.transport.countAnswer(ACK_BYTES)
+    }
     if (type === PacketType.pubrel) this.#connected.inbound.release(packetId)
     else this.#connected.outbound.acknowledged(type, packetId, reasonCode)
   }
@@ -292,6 +302,7 @@ export class MqttSession implements PacketSink, OtherSide {
     // The client waits for it, and for nothing else.
     if (packet.kind === 'connack') this.transport.outbox.writeNow(bytes)
     else this.transport.outbox.slice(bytes, 0, bytes.length)
+    this.transport.countAnswer(bytes.length)
   }
 
   /** Live messages, from the core. */

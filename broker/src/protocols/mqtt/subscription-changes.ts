@@ -4,6 +4,7 @@
  * subscribed. Packets of one kind that come in a row are asked for together.
  */
 import { isShared } from '../../core/groups/shared-filter.ts'
+import type { Subscription } from '../../core/message.ts'
 import type { Connected } from './connected.ts'
 import { isExclusive, subscribe } from './handlers/subscribe.ts'
 import { unsubscribe } from './handlers/unsubscribe.ts'
@@ -12,13 +13,16 @@ import type { MqttSession } from './session.ts'
 
 type ChangePacket = SubscribePacket | UnsubscribePacket
 
-/** Filters that are asked for together. */
+/** Filters that are asked for together. The client is not read while more of them wait. */
 const FILTERS_MAX = 1_000
 
 export class SubscriptionChanges {
+  /** Searches for retained messages. Those that wait are kept by filter, so that a repeated SUBSCRIBE adds none. */
+  readonly searches: { running: number; waiting?: Map<string, Subscription> } = { running: 0 }
   readonly #session: MqttSession
   readonly #connected: Connected
   readonly #waiting: ChangePacket[] = []
+  #waitingFilters = 0
   #running = false
 
   constructor(session: MqttSession, connected: Connected) {
@@ -32,7 +36,9 @@ export class SubscriptionChanges {
       return
     }
     this.#waiting.push(packet)
+    this.#waitingFilters += filtersIn(packet)
     if (!this.#running) void this.#run()
+    else if (this.#waitingFilters > FILTERS_MAX) this.#session.transport.waitForOrder()
   }
 
   /** This broker knows the subscriptions of a session that ends with its connection in the same turn. */
@@ -57,10 +63,12 @@ export class SubscriptionChanges {
     let filters = 0
     const { kind } = this.#waiting[0] ?? {}
     const end = this.#waiting.findIndex((packet) => {
-      filters += packet.kind === 'unsubscribe' ? packet.filters.length : packet.subscriptions.length
+      filters += filtersIn(packet)
       return packet.kind !== kind || filters > FILTERS_MAX
     })
-    return this.#waiting.splice(0, end < 0 ? this.#waiting.length : Math.max(end, 1))
+    const next = this.#waiting.splice(0, end < 0 ? this.#waiting.length : Math.max(end, 1))
+    for (const packet of next) this.#waitingFilters -= filtersIn(packet)
+    return next
   }
 
   /** Resolves when all of them are answered. */
@@ -70,4 +78,8 @@ export class SubscriptionChanges {
       ? subscribe(session, connected, packets as SubscribePacket[])
       : unsubscribe(session, connected, packets as UnsubscribePacket[])
   }
+}
+
+function filtersIn(packet: ChangePacket): number {
+  return packet.kind === 'unsubscribe' ? packet.filters.length : packet.subscriptions.length
 }
