@@ -25,6 +25,7 @@ export interface WebSocketOptions {
 }
 
 const HEADERS_TIMEOUT_MS = 10_000
+const UNWRITTEN_PONGS_MAX = 16
 
 export class WebSocketUpgrade {
   readonly #http: Server
@@ -37,6 +38,7 @@ export class WebSocketUpgrade {
     this.#server = new WebSocketServer({
       noServer: true,
       maxPayload: options.messageBytesMax,
+      autoPong: false,
       perMessageDeflate: false,
       handleProtocols: (offered) => options.subprotocols.find((name) => offered.has(name)) ?? false,
     })
@@ -97,6 +99,8 @@ function endHttp(socket: Duplex, status: string, text: string): void {
 /** Binary messages, one after the other, as bytes; each write is a message. */
 class WebSocketStream extends Duplex {
   readonly #webSocket: WebSocket
+  #unwrittenPongs = 0
+  #unansweredPing: Buffer | undefined
 
   constructor(webSocket: WebSocket) {
     super({ allowHalfOpen: false })
@@ -107,11 +111,24 @@ class WebSocketStream extends Duplex {
       if (!isBinary) webSocket.close(1003, 'binary frames only')
       else if (!this.push(data)) webSocket.pause()
     })
+    webSocket.on('ping', (data) => this.#pong(data))
     webSocket.on('close', () => {
       this.push(null)
       this.destroy()
     })
     webSocket.on('error', (error) => this.destroy(error))
+  }
+
+  /** A client that does not read its pongs gets one for its latest ping only. [RFC 6455 section 5.5.3] */
+  #pong(ping: Buffer): void {
+    const isBehind = this.#unwrittenPongs >= UNWRITTEN_PONGS_MAX
+    this.#unansweredPing = isBehind ? ping : undefined
+    if (isBehind) return
+    this.#unwrittenPongs++
+    this.#webSocket.pong(ping, false, () => {
+      this.#unwrittenPongs--
+      if (this.#unansweredPing !== undefined) this.#pong(this.#unansweredPing)
+    })
   }
 
   override _read(): void {
