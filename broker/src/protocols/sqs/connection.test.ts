@@ -1,8 +1,9 @@
 import { connect, type Socket } from 'node:net'
 import { ListQueuesCommand, SendMessageCommand, SQSClient } from '@aws-sdk/client-sqs'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { SqsUser } from '../../testing/sqs-client.ts'
 import { SqsBench } from '../../testing/sqs-fixtures.ts'
+import { SqsSession } from './session.ts'
 
 const running: SqsBench[] = []
 
@@ -315,5 +316,35 @@ describe('the server', () => {
     expect([move(false), move(true)]).toEqual([0, 2])
     await expect.poll(() => bench.server.connections).toBe(1)
     for (const { client } of users) client.destroy()
+  })
+})
+
+describe('pipelined requests', () => {
+  const plain = 'POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 17\r\n\r\nAction=ListQueues'
+  const unusual = 'GET /?Action=ListQueues HTTP/1.1\r\nHost: h\r\n\r\n'
+  afterEach(() => vi.restoreAllMocks())
+
+  test.each([
+    ['plain', plain],
+    ['unusual', unusual],
+  ])('that are %s are answered as the client reads', async (_kind, request) => {
+    const bench = await start()
+    const large = { status: 200, contentType: 'a/b', requestId: 'r', body: 'x'.repeat(1_000_000) }
+    const answer = vi.spyOn(SqsSession.prototype, 'answer')
+    answer.mockResolvedValue(large)
+    const socket = connect(Number(new URL(bench.endpoint).port), '127.0.0.1')
+    socket.write(request.repeat(100))
+    await expect.poll(() => socket.readableLength).toBeGreaterThan(0)
+    expect(answer.mock.calls.length).toBeLessThan(50)
+    socket.resume()
+    await expect.poll(() => socket.bytesRead, { timeout: 10_000 }).toBeGreaterThan(100_000_000)
+    socket.destroy()
+  })
+
+  test('end their connection when too many wait behind a slow one', async () => {
+    const socket = new RawSocket((await start()).endpoint)
+    vi.spyOn(SqsSession.prototype, 'answer').mockReturnValue(new Promise(() => undefined))
+    socket.write(unusual.repeat(2_000))
+    await expect.poll(() => socket.isClosed).toBe(true)
   })
 })

@@ -10,7 +10,7 @@ import type { Peer } from '../shared/listener.ts'
 import { PlainConnection, type PlainHeads, type PlainRequest } from '../shared/plain-http.ts'
 import type { ConnectedClient } from '../shared/protocol-server.ts'
 import { SqsError } from './errors.ts'
-import { REQUEST_BYTES_MAX } from './limits.ts'
+import { PIPELINED_MAX, REQUEST_BYTES_MAX } from './limits.ts'
 import type { SqsSession, WireAnswer, WireRequest } from './session.ts'
 
 export interface SqsConnectionOptions {
@@ -196,7 +196,10 @@ export class SqsConnection {
       this.#refuse(request, response, refusal)
       return
     }
-    this.#read(request, response)
+    // A response gets the socket when those before it are written, so a client that does not read has one answer waiting.
+    if (response.socket !== null) this.#read(request, response)
+    else if (this.#active - 1 > PIPELINED_MAX) this.destroy()
+    else response.once('socket', () => this.#read(request, response))
   }
 
   #health(response: ServerResponse): void {

@@ -4,6 +4,8 @@
 export const MESSAGE_BYTES_MAX = 1_048_576
 /** A message may be three times as long on the wire: percent-encoded, or as escapes of JSON. */
 export const REQUEST_BYTES_MAX = 4 * 1_048_576
+/** Requests that wait behind another of their connection. Node's server cannot be told to read no more of them. */
+export const PIPELINED_MAX = 1_024
 export const BATCH_ENTRIES_MAX = 10
 export const MESSAGE_ATTRIBUTES_MAX = 10
 export const TAGS_MAX = 50
