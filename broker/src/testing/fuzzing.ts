@@ -21,3 +21,17 @@ export function chanceOf(seed: number): Chance {
     return Math.floor((((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32) * below)
   }
 }
+
+/** Yields copies of the bytes in up to three reads, for every pair of places where a read can end. */
+export function* everyCut(bytes: Buffer): Generator<Buffer[]> {
+  for (let first = 0; first < bytes.length; first++) {
+    for (let second = first + 1; second <= bytes.length; second++) {
+      const reads = [
+        bytes.subarray(0, first),
+        bytes.subarray(first, second),
+        bytes.subarray(second),
+      ]
+      yield reads.filter(({ length }) => length > 0).map((read) => Buffer.from(read))
+    }
+  }
+}

@@ -4,6 +4,7 @@ import { acceptBare, type BareSocket, usesInternals } from '@robust/proto/node-i
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { systemClock } from '../../cluster/system-clock.ts'
+import { everyCut } from '../../testing/fuzzing.ts'
 import { MemoryStream } from '../../testing/memory-stream.ts'
 import { VirtualClock } from '../../testing/virtual-clock.ts'
 import { PlainConnection, PlainHeads, type PlainRequest, readPlain } from './plain-http.ts'
@@ -190,6 +191,17 @@ describe('PlainConnection', () => {
       ['1', '2', '3'],
       ['A', 'B', 'C'],
     ])
+  })
+
+  test('gives the same requests wherever reads end', () => {
+    for (const reads of everyCut(Buffer.from(request('one') + request('') + request('3')))) {
+      const { stream, answer, bodies, written } = start()
+      for (const read of reads) {
+        stream.emit('data', read)
+        while (written.length < bodies().length) answer('A')
+      }
+      expect(bodies()).toEqual(['one', '', '3'])
+    }
   })
 
   test('gives away, with every byte, what is not plain, also behind what was', async () => {
