@@ -5,12 +5,18 @@ import { describe, expect, test } from 'vitest'
 import { MessageMappings } from './core/message-mappings.ts'
 import { toSharedRecord } from './core/record.ts'
 import { deadLettered } from './functions/dead-letter.ts'
-import { decodeProperties, encodeProperties } from './protocols/amqp/codec/properties.ts'
+import {
+  checkProperties,
+  decodeProperties,
+  encodeProperties,
+} from './protocols/amqp/codec/properties.ts'
+import { FRAME_BYTES_MAX } from './protocols/amqp/limits.ts'
 import * as amqp from './protocols/amqp/mapping.ts'
 import { writeValue } from './protocols/amqp10/codec/values.ts'
 import * as amqp10 from './protocols/amqp10/mapping.ts'
 import { ByteWriter } from './protocols/shared/byte-writer.ts'
 import { messageOf } from './testing/amqp10-fixtures.ts'
+import { CASES, chanceOf, SEEDS } from './testing/fuzzing.ts'
 
 const mappings = new MessageMappings()
 for (const { PROTOCOL, sharedHeaders, queueHeaders, placeOf, typesOf } of [amqp, amqp10]) {
@@ -126,5 +132,50 @@ describe('a header', () => {
     const { properties } = amqp.deliveryOf(received('amqp', toSharedRecord(message, [])), by)
     const { headers = [] } = decodeProperties(properties)
     expect([...headers]).toEqual([['h', { type: wanted, value: told }]])
+  })
+})
+
+describe("properties that a producer of Kafka has made up in a stream's record", () => {
+  const by = { queue: 's', nowMs: 1, countsDeliveries: false, isAnnotated: true }
+  const withHeader = (value: Buffer): Buffer => {
+    const headers = new Map([['h', { type: 'S', value } as const]])
+    const properties = encodeProperties({ headers, priority: 1, replyTo: 'r', timestamp: 1 })
+    return amqp.nativeOf(amqp.fromOf('x', 'k'), properties)
+  }
+  // Header, annotations, properties, the application's properties, and a text.
+  const sections =
+    '005370c0020141 005372c10802a303782d615401 005373c00401a10169 005374c10702a10168a10176 005377a1016d'
+  const sent = new amqp10.SentMessage(Buffer.from(sections.replaceAll(' ', ''), 'hex'))
+  const natives = {
+    amqp: withHeader(Buffer.from('v')),
+    amqp10: new amqp10.PublishedMessage(sent, { ...given, to, token: '' }).properties,
+  }
+
+  function expectReadable(protocol: string, native: Buffer): void {
+    const record = toSharedRecord({ ...PUBLISHED['1.0'], protocol, properties: native }, [])
+    const { properties } = amqp.deliveryOf(received('amqp', record), { ...by, tellsOffset: true })
+    checkProperties(properties)
+    expect(decodeProperties(properties).headers?.has('x-stream-offset')).toBe(true)
+    expect(properties.length + 20).toBeLessThanOrEqual(FRAME_BYTES_MAX)
+    const pieces = amqp10.deliveryOf(received('amqp10', record), { ...by, isStream: true })
+    const { annotations, applicationProperties } = new amqp10.SentMessage(Buffer.concat(pieces))
+    expect([...annotations.keys(), ...applicationProperties.keys()]).toContain('x-stream-offset')
+  }
+
+  test.each([131_020, 500_000])('fit a frame, also with a header of %i bytes', (bytes) => {
+    expectReadable('amqp', withHeader(Buffer.alloc(bytes)))
+  })
+
+  describe.each(Object.entries(natives))('by damaging those of %s', (protocol, whole) => {
+    test.each(SEEDS)('can be read by both versions; seed %i', (seed) => {
+      const chance = chanceOf(seed)
+      for (let round = 0; round < CASES; round++) {
+        const native = Buffer.from(
+          chance(8) === 0 ? whole.subarray(0, chance(whole.length)) : whole,
+        )
+        for (let left = chance(3); left >= 0; left--) native[chance(whole.length)] = chance(256)
+        expect(() => expectReadable(protocol, native), native.toString('hex')).not.toThrow()
+      }
+    })
   })
 })

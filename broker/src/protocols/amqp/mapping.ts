@@ -24,6 +24,7 @@ import {
 } from '../../core/queues/headers.ts'
 import type { Received } from '../../core/queues/queue-requests.ts'
 import { replyToInAmqp } from '../shared/reply-to.ts'
+import { HEADER_BYTES } from './codec/content.ts'
 import { EMPTY_TABLE, long } from './codec/field-table.ts'
 import {
   changeHeaders,
@@ -34,7 +35,7 @@ import {
 } from './codec/properties.ts'
 import { arrivalOf, type Deaths, deathHeaders, deathsOf, lifetimeOf, originOf } from './deaths.ts'
 import { FRAME_BYTES_MAX } from './limits.ts'
-import type { Field, Properties, Table } from './packets.ts'
+import { type Field, FRAME_OVERHEAD_BYTES, type Properties, type Table } from './packets.ts'
 
 /** The protocol's name in messages that carry its properties verbatim. */
 export const PROTOCOL = 'amqp'
@@ -124,6 +125,7 @@ export interface Delivery {
 }
 
 const STREAM_OFFSET = 'x-stream-offset'
+const PROPERTIES_BYTES_MAX = FRAME_BYTES_MAX - FRAME_OVERHEAD_BYTES - HEADER_BYTES
 
 export interface DeliveredFrom {
   readonly queue: string
@@ -150,11 +152,10 @@ function trustedDelivery(received: Received, by: DeliveredFrom): Delivery {
   const wasDelayed = headerOf(record, HEADER.deliverAt) !== undefined
   const properties = wasDelayed ? changeHeaders(kept, { [DELIVER_AT]: undefined }) : kept
   if (by.tellsOffset === true) {
-    return {
-      from,
-      properties: changeHeaders(properties, { [STREAM_OFFSET]: long(sequence) }),
-      body,
-    }
+    const placed = changeHeaders(properties, { [STREAM_OFFSET]: long(sequence) })
+    // No frame has bounded those that a producer of Kafka has made up.
+    if (placed.length > PROPERTIES_BYTES_MAX) throw new RangeError('the properties fit no frame')
+    return { from, properties: placed, body }
   }
   const returned = deliveries - 1
   if (!by.countsDeliveries || returned === 0) return { from, properties, body }

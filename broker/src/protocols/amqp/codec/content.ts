@@ -15,7 +15,7 @@ export interface FrameTarget {
 }
 
 /** Class, weight and size of the body, before the properties. */
-const HEADER_BYTES = 12
+export const HEADER_BYTES = 12
 /** Larger bodies are not copied. */
 const COPIED_BYTES_MAX = 2 * 1024
 
