@@ -41,6 +41,8 @@ const RETRY_MS = 100
 const LOOK_MS = 2_000
 /** Longer than the failover of a broker takes. */
 const STALLED_MS = 30_000
+/** Brokers give a silent command up after 30 s. Each call delays their clients, so a keep-alive comes only after this long. */
+const SILENT_MS = 5_000
 /** How often one broker may have to begin again. */
 const RESTARTS_MAX = 3
 
@@ -246,6 +248,7 @@ class BrokerSource {
   readonly #client: control.BrokerControlClient
   #id = randomUUID()
   #restarts = 0
+  #askedAt = 0
 
   constructor(address: string) {
     const { credentials } = towards('broker')
@@ -255,6 +258,7 @@ class BrokerSource {
 
   /** Undefined: the call has failed. Frames may be lost with it, so this broker's copies begin again. */
   async ask(step: control.BackupStep, borrows: boolean): Promise<control.BackupReply | undefined> {
+    this.#askedAt = performance.now()
     const answer = await this.#call(step, CALL_MS, borrows)
     this.loan = answer instanceof Error ? undefined : answer.loan
     this.borrowedUntil = 0
@@ -275,6 +279,7 @@ class BrokerSource {
 
   /** A release without a hold does nothing, but the broker does not take the command for dead. */
   async keepAlive(): Promise<void> {
+    if (performance.now() - this.#askedAt < SILENT_MS) return
     const { loan, borrowedUntil } = this
     if ((await this.ask(RELEASE, false)) === undefined) return
     this.loan = loan
