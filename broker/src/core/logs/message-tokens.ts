@@ -3,7 +3,14 @@
  * again when the owner of the log dies before its answer. Kept with the log like its producers: stored when a segment is
  * closed, read from the records of the open one.
  */
-import { attributes, batchAttribute, decodeRecordBatch, producerId } from '@robust/storage-adapters'
+import {
+  attributes,
+  batchAttribute,
+  decodeRecordBatch,
+  producerId,
+  RecordBatchError,
+  type StoredRecord,
+} from '@robust/storage-adapters'
 import { TOKENS_REMEMBERED_MAX } from '../limits.ts'
 import { textHeader } from '../queues/headers.ts'
 import { cameByAddress, fromRecord, MOVED_FROM } from '../record.ts'
@@ -42,12 +49,8 @@ export class MessageTokens {
     this.#pending = 0
   }
 
-  /** Batches of producers have no tokens, and are not opened. */
   noteBatch(batch: Uint8Array): void {
-    if (attributes(batch) & (batchAttribute.compressionMask | batchAttribute.control)) return
-    const first = decodeRecordBatch(batch, 1)[0]
-    if (first === undefined || !(cameByAddress(first) || mayHaveMoves(batch))) return
-    for (const record of decodeRecordBatch(batch)) {
+    for (const record of recordsWithTokens(batch)) {
       // The ids that producers give their own records are no tokens.
       const isMessage = record.headers[0]?.[0] === 'address'
       const token =
@@ -66,8 +69,20 @@ export class MessageTokens {
   }
 }
 
+/** Only brokers write tokens. Their batches have no producer id and no compression, and can always be read. */
+function recordsWithTokens(batch: Uint8Array): readonly StoredRecord[] {
+  if (attributes(batch) & (batchAttribute.compressionMask | batchAttribute.control)) return []
+  if (producerId(batch) >= 0) return []
+  try {
+    const [first] = decodeRecordBatch(batch, 1)
+    return first && (cameByAddress(first) || mayHaveMoves(batch)) ? decodeRecordBatch(batch) : []
+  } catch (error) {
+    if (error instanceof RecordBatchError) return []
+    throw error
+  }
+}
+
 /** Dead letters and delayed records come without an address. A search of the bytes spares opening all other batches. */
 function mayHaveMoves(batch: Uint8Array): boolean {
-  if (producerId(batch) >= 0) return false
   return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MOVED_FROM)
 }
