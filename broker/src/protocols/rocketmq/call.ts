@@ -103,8 +103,8 @@ export interface Call {
   readonly host: Buffer
   /** Aborted when the client has gone, or does not read its answers. */
   readonly gone: AbortSignal
-  /** The request takes this many bytes more than it has, until it is answered. Returns what all of its connection take. */
-  readonly charge: (bytes: number) => number
+  /** The request takes this many bytes more than it has, until it is answered. */
+  readonly charge: (bytes: number) => void
   /** For a handler that returns nothing since its answer comes later, without a promise. */
   readonly reply: (answer: Answer) => void
   readonly fail: (error: unknown) => void

@@ -279,11 +279,10 @@ export class RocketMqConnection implements Channel {
     this.#requests++
     this.#waiting++
     let bytes = 0
-    const charge = (more: number): number => {
+    const charge = (more: number): void => {
       bytes += more
       this.#waitingBytes += more
       this.#turnBytes += more
-      return this.#waitingBytes
     }
     charge(frameBytes + REQUEST_OVERHEAD_BYTES)
     const poll = BRIEF.includes(command.code) ? undefined : new AbortController()

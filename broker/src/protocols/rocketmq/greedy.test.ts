@@ -9,11 +9,11 @@ import { words } from './http2/frames.ts'
 import {
   ACKNOWLEDGED_MAX,
   BATCH_ENTRIES_MAX,
-  CHARGED_BYTES_MAX,
   JSON_BYTES_MAX,
   LOCKED_MAX,
   PACED_AT_ONCE,
   REQUEST_BYTES_AT_ONCE,
+  SENT_BACK_AT_ONCE,
   UNSENT_BYTES_MAX,
 } from './limits.ts'
 import { encodePosition, markOf } from './names.ts'
@@ -132,12 +132,15 @@ test.each([
   expect(remark).toContain(why)
 })
 
-test('messages that are sent back count with their bodies until they are stored', async () => {
+test('messages that are sent back are read few at a time, and none is refused', async () => {
   await bench.ask(client, REQUEST.sendMessage, FIELDS, LARGE)
-  const keep = vi.spyOn(bench.services, 'keepLater').mockReturnValue(new Promise(() => undefined))
+  const stored = new Promise<string>((done) => bench.logs.clock.after(1_000, () => done('')))
+  const keep = vi.spyOn(bench.services, 'keepLater').mockReturnValue(stored)
   const fields = { ...FIELDS, group: 'g', originTopic: 't' }
-  for (let i = 0; i < 200; i++) client.send(REQUEST.consumerSendBack, fields)
+  const asked = Array.from({ length: 200 }, () => client.send(REQUEST.consumerSendBack, fields))
   await commits(20)
-  expect(keep).toHaveBeenCalledTimes(CHARGED_BYTES_MAX / LARGE.length - 1)
-  expect(client.received.at(-1)?.code).toBe(RESPONSE.systemBusy)
+  expect(keep).toHaveBeenCalledTimes(SENT_BACK_AT_ONCE)
+  await bench.logs.clock.advance(1_000)
+  await commits(20)
+  expect(asked.map((opaque) => client.answerTo(opaque)?.code)).toEqual(asked.map(() => 0))
 })

@@ -14,14 +14,14 @@ export const GROUP_CHARACTERS_MAX = 255
 
 /** Bytes of requests of a connection that are not answered yet; behind them the socket is not read. */
 export const REQUEST_BYTES_AT_ONCE = 32 * 1024 * 1024
-/** Requests that were read already may grow to this together; one that would hold a stored body beyond it is refused. */
-export const CHARGED_BYTES_MAX = 4 * REQUEST_BYTES_AT_ONCE
 /** A request counts with this many bytes more than it has: a small one takes about so much memory while it waits. */
 export const REQUEST_OVERHEAD_BYTES = 1024
 /** After so many bytes of requests or answers of one connection, other clients have their turn. */
 export const TURN_BYTES = 1024 * 1024
 /** Reads of one connection at one owner that are under way; pops among them share a commit. */
 export const PACED_AT_ONCE = 16
+/** Messages that one connection sends back at once: each is in memory until its copy is stored. */
+export const SENT_BACK_AT_ONCE = 32
 /** A body in JSON takes many times its size in memory. A heartbeat with 10,000 subscriptions has half of this. */
 export const JSON_BYTES_MAX = 4 * 1024 * 1024
 /** Messages that one request acknowledges: each is a call to an owner. */

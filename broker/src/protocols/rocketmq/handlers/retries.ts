@@ -4,7 +4,7 @@ import { type Answer, askerOf, authorize, type Call, numberField, textField } fr
 import { bury } from '../dead-letters.ts'
 import { levelMs } from '../delays.ts'
 import { RocketMqError } from '../errors.ts'
-import { CHARGED_BYTES_MAX, RETRIES_MAX } from '../limits.ts'
+import { RETRIES_MAX, SENT_BACK_AT_ONCE } from '../limits.ts'
 import { type MessageContent, propertyIn, withProperties } from '../mapping.ts'
 import {
   decodePosition,
@@ -22,7 +22,21 @@ import { ensuredTopic } from './topics.ts'
 /** Retries begin with the level of ten seconds. */
 const FIRST_LEVEL = 3
 
-export async function consumerSendBack(call: Call): Promise<Answer> {
+/** The newest requests of each connection. */
+const NEWEST = new WeakMap<Call['channel'], Promise<Answer>[]>()
+
+/** Too many wait and are not refused: a client that ignores the code of the answer would lose the message. */
+export function consumerSendBack(call: Call): Promise<Answer> {
+  const newest = NEWEST.get(call.channel) ?? []
+  NEWEST.set(call.channel, newest)
+  const before = newest.length < SENT_BACK_AT_ONCE ? undefined : newest.shift()
+  const begin = () => sendBack(call)
+  const answer = before?.then(begin, begin) ?? begin()
+  newest.push(answer)
+  return answer
+}
+
+async function sendBack(call: Call): Promise<Answer> {
   const group = textField(call, 'group')
   authorize(call, 'read', retryTopicOf(group))
   const wide = wideOf(textField(call, 'offset'))
@@ -36,9 +50,6 @@ export async function consumerSendBack(call: Call): Promise<Answer> {
   }
   // The copy goes where the client may read it.
   authorize(call, 'read', from.name)
-  if (call.charge(content.body.length) > CHARGED_BYTES_MAX) {
-    throw new RocketMqError('systemBusy', 'too many bytes are sent back at once')
-  }
   const level = numberField(call, 'delayLevel', 0)
   const retriesMax = numberField(call, 'maxReconsumeTimes', RETRIES_MAX)
   const properties = withProperties(content.properties, {
