@@ -25,7 +25,7 @@ const subscribe = (topic: string): Buffer =>
 /** The client is in memory, since a kernel would take megabytes for it. */
 async function connected(clean = true) {
   const heard = vi.spyOn(MqttSession.prototype, 'heard')
-  const other = await bench.connected()
+  await bench.connected()
   const { services } = heard.mock.contexts[0] as MqttSession
   const stream = new MemoryStream(() => undefined)
   const at = { address: '127.0.0.1', port: 1, certificateName: undefined, secure: false }
@@ -33,7 +33,7 @@ async function connected(clean = true) {
   const connection = new MqttConnection(peer, false, { services, onEnd() {}, onHttp() {} })
   stream.receive(generate({ cmd: 'connect', clientId: 'greedy', clean }))
   await eventually(() => connection.session.state === 'connected')
-  return { stream, connection, other }
+  return { stream, connection }
 }
 
 test.each([
@@ -57,22 +57,6 @@ test.each([
   await settle()
   connection.check(0)
   expect(stream.isPaused()).toBe(false)
-})
-
-test('retained messages for many SUBSCRIBEs are found as the client reads', async () => {
-  const { stream, connection, other } = await connected()
-  const topics = Array.from({ length: 100 }, (_, at) => `kept/${at}`)
-  for (const topic of topics) {
-    other.publish(topic, 'x'.repeat(100_000), { retain: true, qos: 1, messageId: 1 })
-    await other.next('puback')
-  }
-  const read = stream.stall()
-  stream.receive(Buffer.concat(topics.map(subscribe)))
-  await bench.advance(100)
-  expect(stream.writableLength).toBeLessThan(4_000_000)
-  read()
-  for (let round = 0; round < 100; round++) await bench.advance(5)
-  expect(connection.session.connected?.counts.messagesOut).toBe(100)
 })
 
 test('a client is not read while many of its SUBSCRIBEs wait for the owner of its session', async () => {

@@ -38,6 +38,3 @@ export const WEB_SOCKET_MESSAGE_BYTES_MAX = 64 * 1024 * 1024
 
 /** Answers to a client that is behind take about so much memory; then it is not read. Its packet ids run out before. */
 export const UNREAD_BYTES_MAX = 64 * 1024 * 1024
-
-/** Searches for retained messages that run at once for a client: each sends a page before it waits for the client. */
-export const SEARCHES_MAX = 16

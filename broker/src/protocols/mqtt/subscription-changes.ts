@@ -4,7 +4,6 @@
  * subscribed. Packets of one kind that come in a row are asked for together.
  */
 import { isShared } from '../../core/groups/shared-filter.ts'
-import type { Subscription } from '../../core/message.ts'
 import type { Connected } from './connected.ts'
 import { isExclusive, subscribe } from './handlers/subscribe.ts'
 import { unsubscribe } from './handlers/unsubscribe.ts'
@@ -17,8 +16,6 @@ type ChangePacket = SubscribePacket | UnsubscribePacket
 const FILTERS_MAX = 1_000
 
 export class SubscriptionChanges {
-  /** Searches for retained messages. Those that wait are kept by filter, so that a repeated SUBSCRIBE adds none. */
-  readonly searches: { running: number; waiting?: Map<string, Subscription> } = { running: 0 }
   readonly #session: MqttSession
   readonly #connected: Connected
   readonly #waiting: ChangePacket[] = []

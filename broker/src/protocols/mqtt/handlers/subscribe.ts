@@ -7,7 +7,6 @@ import { filterMatches } from '../../../core/messaging.ts'
 import { qualifiedFilter } from '../../../core/tenants.ts'
 import type { Connected } from '../connected.ts'
 import { reasonOf } from '../errors.ts'
-import { SEARCHES_MAX } from '../limits.ts'
 import { toSubscription } from '../mapping.ts'
 import { ReasonCode, type SubscribePacket, type SubscriptionRequest } from '../packets.ts'
 import { isFilter } from '../rewrite.ts'
@@ -170,34 +169,12 @@ export async function sendRetained(
   { subscription, retainHandling, isNew }: Fresh,
 ): Promise<void> {
   if (retainHandling === 2 || (retainHandling === 1 && !isNew)) return
-  const { searches } = connected.changes
-  if (searches.running >= SEARCHES_MAX) {
-    searches.waiting ??= new Map()
-    searches.waiting.set(subscription.filter, subscription)
-    return
-  }
-  searches.running++
-  await search(session, connected, subscription)
-  for (const [filter, next] of searches.waiting ?? []) {
-    searches.waiting?.delete(filter)
-    await search(session, connected, next)
-  }
-  searches.running--
-}
-
-/** Resolves when the client has taken most of what was found. Never rejects. */
-async function search(
-  session: MqttSession,
-  connected: Connected,
-  subscription: Subscription,
-): Promise<void> {
   try {
     const { messaging, system } = session.services
     const { filter } = subscription
     if (filter.startsWith('$SYS/')) {
       const said = system.current().filter(({ address }) => filterMatches(filter, address))
       await sendKept(connected, subscription, said)
-      await hasCaughtUp(session, connected)
     }
     await messaging.retainedPages(filter, async (kept) => {
       await sendKept(connected, subscription, kept)

@@ -26,7 +26,6 @@ export async function unsubscribe(
     const existed = await connected.session.unsubscribe(meant.map(({ filter }) => filter))
     const { messaging } = session.services
     for (const { filter, isExclusive } of meant) {
-      connected.changes.searches.waiting?.delete(filter)
       if (isExclusive) await messaging.unclaim(filter, connected.session.name)
     }
     reasonCodes = existed.map((known) =>
