@@ -73,6 +73,7 @@ export class Session {
   #accepted: { first: number; last: number; state: Composite } | undefined
   /** Some links are paused until nothing waits. */
   #isCongested = false
+  #isWriting = false
   #isEnded = false
   readonly #frame: TransferHead = {
     channel: 0,
@@ -244,8 +245,12 @@ export class Session {
 
   /** Writes the messages that wait, as far as the client takes them. */
   goOn(): void {
+    // A link that ends meanwhile calls this again, and finds nothing waiting. A stream that it resumed would pass its own messages.
+    const isNested = this.#isWriting
+    this.#isWriting = true
     if (this.#waiting.length > 0) this.#writeWaiting()
-    if (!this.#isCongested || this.#waiting.length > 0) return
+    this.#isWriting = isNested
+    if (isNested || !this.#isCongested || this.#waiting.length > 0) return
     this.#isCongested = false
     if (!this.endpoint.isBehind) this.pause(false)
   }
