@@ -8,7 +8,6 @@ import { ERROR, GROUP_CHANGE } from '../errors.ts'
 import type { CoordinatedGroup } from '../groups/coordinated-group.ts'
 import { OFFSET_METADATA_BYTES_MAX } from '../limits.ts'
 import { topicIdOf, uuidOf } from '../mapping.ts'
-import { once } from '../once.ts'
 import { groupAt } from './groups.ts'
 
 type CommitRequest = RequestOf<typeof OFFSET_COMMIT>
@@ -118,9 +117,7 @@ export async function fetchOffsets(call: Call, request: FetchRequest): Promise<F
   if (call.header.version >= SEVERAL_FROM) {
     const { requireStable } = request
     const groups = await Promise.all(
-      once(request.groups, ({ groupId }) => groupId).map((asked) =>
-        fetchOf(call, asked, requireStable),
-      ),
+      request.groups.map((asked) => fetchOf(call, asked, requireStable)),
     )
     return { throttleTimeMs: 0, topics: [], errorCode: ERROR.NONE, groups }
   }
