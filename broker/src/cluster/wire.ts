@@ -100,7 +100,8 @@ function toWireKind(request: ShardRequest): WireRequest {
   switch (request.kind) {
     case 'attach': {
       const { node, will, user = '', ownerOnly = false, ...rest } = request.attach
-      const who = { user, ownerOnly, nodeId: node }
+      const { requestId = '', waitedMs = 0 } = rest
+      const who = { user, ownerOnly, nodeId: node, requestId, waitedMs }
       return { $case: 'attach', value: { ...rest, ...who, will: toWireWill(will) } }
     }
     case 'reattach': {
@@ -109,10 +110,10 @@ function toWireKind(request: ShardRequest): WireRequest {
       return { $case: 'reattach', value: { ...rest, ...who, will: toWireWill(will) } }
     }
     case 'detach': {
-      const { to, publishWill, expirySeconds } = request.detach
+      const { to, expirySeconds, ...rest } = request.detach
       const changeExpiry = expirySeconds !== undefined
       const expiry = { changeExpiry, expirySeconds: expirySeconds ?? 0 }
-      return { $case: 'detach', value: { ...toWireAddress(to), publishWill, ...expiry } }
+      return { $case: 'detach', value: { ...toWireAddress(to), ...rest, ...expiry } }
     }
     case 'subscribe': {
       const subscriptions = [...request.subscriptions]
@@ -197,10 +198,10 @@ export function fromWireRequest(wire: broker.ShardRequest): ShardRequest | undef
       return { kind: 'reattach', reattach }
     }
     case 'detach': {
-      const { publishWill, changeExpiry, expirySeconds } = kind.value
+      const { publishWill, changeExpiry, expirySeconds, requestId } = kind.value
       const expiry = changeExpiry ? expirySeconds : undefined
       const to = fromWireAddress(kind.value)
-      return { kind: 'detach', detach: { to, publishWill, expirySeconds: expiry } }
+      return { kind: 'detach', detach: { to, publishWill, expirySeconds: expiry, requestId } }
     }
     case 'subscribe': {
       const subscriptions = kind.value.subscriptions.map((wanted) => fromWireSubscription(wanted))

@@ -6,6 +6,7 @@ import { BrokerError } from './errors.ts'
 import type { GroupDelivery } from './groups/group-delivery.ts'
 import { GroupMemberships } from './groups/group-memberships.ts'
 import { isShared } from './groups/shared-filter.ts'
+import { SHARD_WAIT_MS } from './limits.ts'
 import {
   copiesFor,
   effectiveQos,
@@ -62,7 +63,7 @@ export function attachRequestOf(
   return { session, cleanStart, user, ownerOnly, expirySeconds, window, will, node, nodeEpoch }
 }
 
-export type DetachOptions = Omit<DetachRequest, 'to'>
+export type DetachOptions = Omit<DetachRequest, 'to' | 'requestId'>
 
 /** Everything that the sessions of a broker share. */
 export interface SessionContext {
@@ -85,6 +86,37 @@ const NO_SUBSCRIPTIONS: readonly LiveSubscription[] = []
 
 /** Wills and expiries hang on it, so the owner is told however long it takes to find one. */
 const DETACH_WAIT_MS = 24 * 3_600_000
+
+/** Asks the owner of the shard for a session. Rejects as `ShardClient.call` does, and leaves no connection behind then. */
+export async function askToAttach(
+  { client, clock }: SessionContext,
+  shard: number,
+  request: AttachRequest,
+): Promise<Attached> {
+  const sinceMs = clock.nowMs()
+  let mayBeAttached = false
+  try {
+    const { attached } = await client.ask(shard, {
+      request: () => {
+        const waitedMs = Math.floor(clock.nowMs() - sinceMs)
+        return { kind: 'attach', attach: { ...request, waitedMs } }
+      },
+      waitMs: SHARD_WAIT_MS,
+      onUnknown: () => {
+        mayBeAttached = true
+      },
+    })
+    if (attached === undefined) throw new BrokerError('UNAVAILABLE', 'the owner gave no attachment')
+    return attached
+  } catch (error) {
+    if (!mayBeAttached) throw error
+    const { session, requestId } = request
+    const to = { session, attachment: { epoch: 0, counter: 0 } }
+    const detach = { to, requestId, publishWill: false, expirySeconds: undefined }
+    client.call(shard, { kind: 'detach', detach }, DETACH_WAIT_MS).catch(() => undefined)
+    throw error
+  }
+}
 
 export class AttachedSession implements Subscriber {
   readonly name: string
@@ -286,8 +318,8 @@ export class AttachedSession implements Subscriber {
       .filter(({ filter }) => isShared(filter))
       .map(({ plain }) => this.#memberships.join(plain))
     if (own.length > 0) live.push(this.#context.subscribeLive(own))
-    if (this.durable) await this.#call((to) => ({ kind: 'subscribe', to, subscriptions }))
-    await Promise.all(live)
+    const stored = this.durable && this.#call((to) => ({ kind: 'subscribe', to, subscriptions }))
+    await Promise.all([stored, ...live])
     return existed
   }
 
@@ -298,8 +330,9 @@ export class AttachedSession implements Subscriber {
       else if (this.#subscriptions?.has(filter)) shared.push(this.#memberships.leave(filter))
       return this.#subscriptions?.delete(filter) === true
     })
+    // A session that forgot a group first could stay its member for ever.
+    if (shared.length > 0) await Promise.all(shared)
     if (this.durable) await this.#call((to) => ({ kind: 'unsubscribe', to, filters }))
-    await Promise.all(shared)
     return existed
   }
 

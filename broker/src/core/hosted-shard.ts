@@ -181,7 +181,11 @@ export async function answer(
   } catch (error) {
     if (error instanceof BrokerError) {
       if (error.code === 'TAKEN_OVER') return { status: 'taken-over' }
-      if (error.code === 'UNAVAILABLE') return { status: 'not-owner' }
+      if (error.code === 'UNAVAILABLE') {
+        // The last commit of a lost writer may have been stored.
+        const { lost } = target.writer
+        return lost ? { status: 'failed', detail: error.message } : { status: 'not-owner' }
+      }
       if (error.code === 'NOT_FOUND') return { status: 'not-found', detail: error.message }
       return { status: 'refused', detail: error.message }
     }

@@ -5,6 +5,7 @@
 import {
   AttachedSession,
   type AttachOptions,
+  askToAttach,
   attachRequestOf,
   type SessionContext,
   type SessionEvents,
@@ -87,6 +88,7 @@ export class Messaging {
   #context: SessionContext | undefined
   /** Messages that were not kept since storage is full. */
   #refused = 0
+  #attaches = 0
   /** Resolves when this broker knows the filters of all others, under its present registration. */
   #synced: Promise<void> | undefined
 
@@ -380,9 +382,9 @@ export class Messaging {
     await this.#synced
     const shard = shardOf('session', options.session, directory.shardCount)
     const attach = attachRequestOf(options, directory.self, this.#options.nodeEpoch())
-    const { attached } = await this.#client.call(shard, { kind: 'attach', attach })
-    if (attached === undefined) throw new BrokerError('UNAVAILABLE', 'the owner gave no attachment')
+    const requestId = `${attach.node}/${attach.nodeEpoch}/${++this.#attaches}`
     this.#context ??= this.#sessionContext()
+    const attached = await askToAttach(this.#context, shard, { ...attach, requestId })
     const more = { shard, context: this.#context, events, isHere: false }
     const session = new AttachedSession(attach, attached, more)
     const other = this.#sessions.get(session.name)

@@ -31,6 +31,8 @@ export interface Asked {
   readonly signal?: AbortSignal | undefined
   /** It must not be carried out twice: when the outcome is unknown nobody is asked again. */
   readonly isOnce?: boolean
+  /** Runs after each try that may have been carried out, or not. */
+  readonly onUnknown?: (() => void) | undefined
 }
 
 export class ShardClient {
@@ -80,6 +82,7 @@ export class ShardClient {
       if (reply?.status === 'ok') return reply
       if (reply !== undefined) refuse(reply)
       const isUnknown = reply === undefined ? isSent : reply.status === 'failed'
+      if (isUnknown) asked.onUnknown?.()
       if (asked.isOnce === true && isUnknown) {
         throw new BrokerError('UNAVAILABLE', `shard ${shard} may have done it, or not`)
       }

@@ -14,9 +14,9 @@ import type {
 } from '../core/groups/hosted-groups.ts'
 import { plainFilter } from '../core/groups/shared-filter.ts'
 import { KeyedMutex } from '../core/keyed-mutex.ts'
-import type { Message, Subscription } from '../core/message.ts'
+import type { Message } from '../core/message.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
-import type { Connections, SessionAddress } from '../core/ports/connections.ts'
+import type { Attachment, Connections, SessionAddress } from '../core/ports/connections.ts'
 import { HEADER, withHeaders } from '../core/queues/headers.ts'
 import { newQueueCounts } from '../core/queues/hosted-queues.ts'
 import {
@@ -58,10 +58,13 @@ interface StoredGroup {
   readonly id: number
   /** Acknowledged messages are kept for it, whoever has joined. */
   readonly keeps: boolean
+  readonly hadLiveMembers?: boolean
 }
 
 interface StoredMember {
   readonly subscription: StoredSubscription
+  /** The connection that joined last. Earlier ones cannot leave for it. */
+  readonly attachment?: Attachment
 }
 
 const GROUPS = 'group/'
@@ -83,8 +86,8 @@ export class GroupShard implements HostedGroups {
   readonly #options: GroupShardOptions
   readonly #groups = new Map<string, Group>()
   readonly #index = new FilterIndex<Group>(({ name }) => name)
-  /** Groups that nobody is a member of, and since when; monotonic, ms. */
-  readonly #emptySince = new Map<Group, number>()
+  /** Loaded groups that may have members which have not joined this owner yet, and since when; monotonic, ms. */
+  readonly #waitingSince = new Map<Group, number>()
   /** One join or leave at a time for each group. */
   readonly #turns = new KeyedMutex()
   readonly #outgoing = new Map<string, { node: string; to: SessionAddress; all: GroupDelivery[] }>()
@@ -107,15 +110,15 @@ export class GroupShard implements HostedGroups {
       const group = this.#open(key.slice(GROUPS.length), stored)
       await group.claims.load(storage)
       await group.queue.load()
-      this.#emptySince.set(group, this.#options.clock.nowMs())
+      group.hadLiveMembers = stored.hadLiveMembers ?? true
+      this.#waitingSince.set(group, this.#options.clock.nowMs())
     }
     for await (const { key, value } of scanAll(storage, writer.shard, rangeOf(MEMBERS))) {
       const [name = '', session = ''] = key.slice(MEMBERS.length).split('\0')
       const group = this.#groups.get(name)
       if (group === undefined) continue
-      const { subscription } = decodeJson<StoredMember>(value)
-      group.members.set(session, awayMember(session, fromStoredSubscription(subscription)))
-      this.#emptySince.delete(group)
+      group.members.set(session, awayMember(session, decodeJson<StoredMember>(value)))
+      if (!group.hadLiveMembers) this.#waitingSince.delete(group)
     }
   }
 
@@ -146,16 +149,14 @@ export class GroupShard implements HostedGroups {
       const before = group.members.get(member.to.session)
       const joined = await group.join(member)
       if (joined === undefined) throw new BrokerError('TAKEN_OVER', 'a newer connection has joined')
-      this.#emptySince.delete(group)
-      if (joined.subscription.qos > 0 && !group.keeps) {
-        group.keeps = true
-        this.#storeGroup(group)
-      }
+      const { keeps, hadLiveMembers } = group
+      group.keeps ||= joined.subscription.qos > 0
+      group.hadLiveMembers ||= !joined.durable
+      if (group.keeps !== keeps || group.hadLiveMembers !== hadLiveMembers) this.#storeGroup(group)
       if (joined.durable) this.#storeMember(group, joined)
       else if (before?.durable === true) writer.delete(memberKey(group.name, joined.session))
       const announced = announce({ reset: false, added: isNew ? [member.group] : [], removed: [] })
-      await this.#committed()
-      await announced
+      await Promise.all([this.#committed(), announced])
     })
   }
 
@@ -167,7 +168,7 @@ export class GroupShard implements HostedGroups {
       const outcome = await group.leave(to, forever)
       if (outcome !== 'gone') return
       if (durable) this.#options.writer.delete(memberKey(name, to.session))
-      if (group.members.size === 0) this.#drop(group)
+      if (group.members.size === 0 && !this.#waitingSince.has(group)) this.#drop(group)
       await this.#committed()
     })
   }
@@ -209,12 +210,10 @@ export class GroupShard implements HostedGroups {
     for (const group of this.#groups.values()) {
       if (tidies) group.tidy()
       if (group.queue.isBusy) group.queue.maintain().catch((error) => this.#failed(error))
-      const since = this.#emptySince.get(group)
-      if (group.members.size === 0 && since !== undefined && now - since >= EMPTY_MS) {
-        void this.#inTurn(group.name, async () => {
-          if (group.members.size === 0) this.#drop(group)
-        })
-      }
+      if (now - (this.#waitingSince.get(group) ?? now) < EMPTY_MS) continue
+      this.#inTurn(group.name, async () => {
+        if (this.#waitingSince.delete(group) && group.members.size === 0) this.#drop(group)
+      }).catch((error) => this.#failed(error))
     }
   }
 
@@ -226,8 +225,8 @@ export class GroupShard implements HostedGroups {
     return group
   }
 
-  #storeGroup({ name, queue, keeps }: Group): void {
-    const stored: StoredGroup = { id: queue.id, keeps }
+  #storeGroup({ name, queue, keeps, hadLiveMembers }: Group): void {
+    const stored: StoredGroup = { id: queue.id, keeps, hadLiveMembers }
     this.#options.writer.put(`${GROUPS}${name}`, encodeJson(stored))
   }
 
@@ -263,7 +262,6 @@ export class GroupShard implements HostedGroups {
     const { writer, announce } = this.#options
     group.queue.stop()
     this.#groups.delete(group.name)
-    this.#emptySince.delete(group)
     this.#index.remove(plainFilter(group.name), group.name)
     writer.delete(`${GROUPS}${group.name}`)
     dropQueue(writer, prefixOf(group.queue.id))
@@ -273,8 +271,10 @@ export class GroupShard implements HostedGroups {
     )
   }
 
-  #storeMember(group: Group, { session, subscription }: Member): void {
-    const stored: StoredMember = { subscription: toStoredSubscription(subscription) }
+  #storeMember(group: Group, { session, subscription, to }: Member): void {
+    const { epoch, counter } = to.attachment
+    const attachment = { epoch, counter }
+    const stored: StoredMember = { subscription: toStoredSubscription(subscription), attachment }
     this.#options.writer.put(memberKey(group.name, session), encodeJson(stored))
   }
 
@@ -316,14 +316,15 @@ export class GroupShard implements HostedGroups {
   }
 }
 
-function awayMember(session: string, subscription: Subscription): Member {
+function awayMember(session: string, stored: StoredMember): Member {
+  const { subscription, attachment = { epoch: 0, counter: 0 } } = stored
   return {
     session,
-    to: { session, attachment: { epoch: 0, counter: 0 } },
+    to: { session, attachment },
     node: undefined,
     nodeEpoch: 0,
     durable: true,
-    subscription,
+    subscription: fromStoredSubscription(subscription),
     consumer: undefined,
   }
 }

@@ -44,6 +44,8 @@ export class Group {
   readonly #options: GroupOptions
   /** Some member has ever wanted messages acknowledged. Stored, since members join a new owner one by one. */
   keeps: boolean
+  /** It has had members that are not stored, so a new owner cannot tell at once that none is left. */
+  hadLiveMembers = false
   /** At-most-once messages that nobody was there for. */
   dropped = 0
 
@@ -59,7 +61,7 @@ export class Group {
   async join(joining: GroupMember): Promise<Member | undefined> {
     const { to, node, nodeEpoch, durable, subscription, window } = joining
     const before = this.members.get(to.session)
-    if (before?.node !== undefined && isNewer(before.to.attachment, to.attachment)) return undefined
+    if (before !== undefined && isNewer(before.to.attachment, to.attachment)) return undefined
     if (before?.consumer !== undefined) await this.#disconnect(before)
     const member: Member = {
       session: to.session,
@@ -94,7 +96,7 @@ export class Group {
   async leave(to: SessionAddress, forever: boolean): Promise<'gone' | 'away' | undefined> {
     const member = this.members.get(to.session)
     if (member === undefined) return undefined
-    if (member.node !== undefined && isNewer(member.to.attachment, to.attachment)) return undefined
+    if (isNewer(member.to.attachment, to.attachment)) return undefined
     await this.#disconnect(member)
     if (!forever && member.durable) return 'away'
     if (this.members.get(to.session) === member) this.members.delete(to.session)

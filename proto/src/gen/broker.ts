@@ -407,6 +407,10 @@ export interface SessionAttach {
   user: string;
   /** refused when another user has the session */
   ownerOnly: boolean;
+  /** the same in every try; empty: each try is a new connection */
+  requestId: string;
+  /** since the first try */
+  waitedMs: number;
 }
 
 export interface SessionAttached {
@@ -456,6 +460,8 @@ export interface SessionDetach {
   publishWill: boolean;
   changeExpiry: boolean;
   expirySeconds: number;
+  /** of an attach without an answer, in place of the attachment */
+  requestId?: string | undefined;
 }
 
 export interface SessionSubscribe {
@@ -3478,6 +3484,8 @@ function createBaseSessionAttach(): SessionAttach {
     will: undefined,
     user: "",
     ownerOnly: false,
+    requestId: "",
+    waitedMs: 0,
   };
 }
 
@@ -3509,6 +3517,12 @@ export const SessionAttach: MessageFns<SessionAttach> = {
     }
     if (message.ownerOnly !== false) {
       writer.uint32(248).bool(message.ownerOnly);
+    }
+    if (message.requestId !== "") {
+      writer.uint32(258).string(message.requestId);
+    }
+    if (message.waitedMs !== 0) {
+      writer.uint32(264).uint32(message.waitedMs);
     }
     return writer;
   },
@@ -3598,6 +3612,22 @@ export const SessionAttach: MessageFns<SessionAttach> = {
             message.ownerOnly = reader.bool();
             continue;
           }
+          case 32: {
+            if (tag !== 258) {
+              break;
+            }
+
+            message.requestId = reader.string();
+            continue;
+          }
+          case 33: {
+            if (tag !== 264) {
+              break;
+            }
+
+            message.waitedMs = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3624,6 +3654,8 @@ export const SessionAttach: MessageFns<SessionAttach> = {
     message.will = (object.will !== undefined && object.will !== null) ? Will.fromPartial(object.will) : undefined;
     message.user = object.user ?? "";
     message.ownerOnly = object.ownerOnly ?? false;
+    message.requestId = object.requestId ?? "";
+    message.waitedMs = object.waitedMs ?? 0;
     return message;
   },
 };
@@ -4143,6 +4175,9 @@ export const SessionDetach: MessageFns<SessionDetach> = {
     if (message.expirySeconds !== 0) {
       writer.uint32(40).uint32(message.expirySeconds);
     }
+    if (message.requestId !== undefined) {
+      writer.uint32(50).string(message.requestId);
+    }
     return writer;
   },
 
@@ -4199,6 +4234,14 @@ export const SessionDetach: MessageFns<SessionDetach> = {
             message.expirySeconds = reader.uint32();
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.requestId = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4223,6 +4266,7 @@ export const SessionDetach: MessageFns<SessionDetach> = {
     message.publishWill = object.publishWill ?? false;
     message.changeExpiry = object.changeExpiry ?? false;
     message.expirySeconds = object.expirySeconds ?? 0;
+    message.requestId = object.requestId ?? undefined;
     return message;
   },
 };

@@ -20,6 +20,7 @@ import {
   type QueueReply,
   type QueueRequest,
   type Received,
+  type Settlement,
 } from './queue-requests.ts'
 import { knownAtOf, type QueueTable } from './queue-table.ts'
 import type { AskOptions, KnownQueue, QueueChange, QueueRoutes, Queues } from './queues.ts'
@@ -165,9 +166,11 @@ export class QueueClient implements Queues, QueueRoutes {
   }
 
   delete(name: string, tenant = DEFAULT_TENANT, id = this.get(name, tenant)?.id): Promise<boolean> {
+    // A removal whose answer was lost meets its own result.
+    const existed = this.get(name, tenant) !== undefined
     return this.#insist({ tenant, name }, async () => {
       const known = this.get(name, tenant)
-      if (known === undefined && this.#options.isComplete()) return false
+      if (known === undefined && this.#options.isComplete()) return existed
       if (known === undefined) throw this.#missing(name)
       if (known.id !== id) return true
       if (known.lifetime !== undefined) {
@@ -246,7 +249,49 @@ export class QueueClient implements Queues, QueueRoutes {
     const adds = request.kind === 'send' || request.kind === 'prepare' || request.kind === 'commit'
     if (adds && this.#options.pressure.isFull) throw new BrokerError('REFUSED', 'storage is full')
     const { waitMs = SHARD_WAIT_MS } = options
+    if (request.kind === 'purge' || request.kind === 'clear')
+      return this.#empty(known, request, waitMs)
+    if (
+      request.kind === 'settle' &&
+      request.settlements.some(({ action }) => action.kind === 'extend')
+    )
+      return this.#extend(known, request.settlements, waitMs)
     return this.#call(known, { request: () => request, waitMs, signal: undefined })
+  }
+
+  /** A later try must not empty the next queue of that name. */
+  #empty(known: KnownQueue, emptying: QueueRequest, waitMs: number): Promise<QueueReply> {
+    const { name, tenant, id } = known
+    const request = (): QueueRequest => {
+      if ((this.get(name, tenant)?.id ?? id) !== id) throw this.#missing(name)
+      return emptying
+    }
+    return this.#call(known, { request, waitMs, signal: undefined })
+  }
+
+  /** A try without an answer may have ended a lease, and the next lease of that message is somebody else's. */
+  async #extend(
+    known: KnownQueue,
+    asked: readonly Settlement[],
+    waitMs: number,
+  ): Promise<QueueReply> {
+    let settlements = asked
+    const onUnknown = (): void => {
+      settlements = asked.map(({ receipt, action }) => {
+        return {
+          receipt,
+          action: action.kind === 'extend' ? { ...action, anyLease: false } : action,
+        }
+      })
+    }
+    const request = (): QueueRequest => ({ kind: 'settle', settlements })
+    const reply = await this.#call(known, { request, waitMs, signal: undefined, onUnknown })
+    if (settlements === asked || reply.kind !== 'settled') return reply
+    const outcomes = reply.outcomes.map((outcome, at) => {
+      const action = asked[at]?.action
+      return action?.kind === 'extend' && action.leaseMs === 0 ? 'done' : outcome
+    })
+    return { kind: 'settled', outcomes }
   }
 
   /** Nobody takes messages out of a stream, and they come into it by an exchange. */
@@ -321,11 +366,12 @@ export class QueueClient implements Queues, QueueRoutes {
       readonly request: (isHere: boolean) => QueueRequest
       readonly waitMs: number
       readonly signal: AbortSignal | undefined
+      readonly onUnknown?: () => void
     },
   ): Promise<QueueReply> {
     const { shards, directory } = this.#options
     const queue = queueKey(tenant, name)
-    const { waitMs, signal } = asked
+    const { waitMs, signal, onUnknown } = asked
     const { queue: reply } = await shards.ask(shardOf('queue', queue, directory.shardCount), {
       request: (isHere) => {
         const knownAt = knownAtOf(this.get(name, tenant) ?? before)
@@ -333,6 +379,7 @@ export class QueueClient implements Queues, QueueRoutes {
       },
       waitMs,
       signal,
+      onUnknown,
     })
     if (reply === undefined) throw new BrokerError('UNAVAILABLE', 'the owner gave no answer')
     return reply

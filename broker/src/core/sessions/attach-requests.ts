@@ -15,6 +15,10 @@ export interface AttachRequest {
   /** Messages in flight towards the client. */
   readonly window: number
   readonly will: Will | undefined
+  /** The same in every try of one connection. */
+  readonly requestId?: string
+  /** The time since the first try, ms. */
+  readonly waitedMs?: number
 }
 
 export interface Attached {
@@ -35,4 +39,6 @@ export interface DetachRequest {
   readonly publishWill: boolean
   /** Set when the client changed it while it disconnected. */
   readonly expirySeconds: number | undefined
+  /** Names the connection by its attach, when that had no answer and so gave no attachment. */
+  readonly requestId?: string | undefined
 }

@@ -162,29 +162,43 @@ export class SessionShard {
 
   attach(request: AttachRequest): Promise<Attached> {
     this.#attaching.add(request)
-    const attached = this.#inTurn(request.session, () => this.#attach(request))
+    const askedAtMs = Math.floor(this.#options.clock.nowMs()) - (request.waitedMs ?? 0)
+    const attached = this.#inTurn(request.session, () => this.#attach(request, askedAtMs))
     return attached.finally(() => this.#attaching.delete(request))
   }
 
-  async #attach(request: AttachRequest): Promise<Attached> {
+  async #attach(request: AttachRequest, askedAtMs: number): Promise<Attached> {
+    const { session: name, requestId = '' } = request
+    const known = this.#sessions.get(name)
+    requireOwner(known, request)
+    const repeated = known?.opening?.requestId === requestId ? known.opening : undefined
+    const found = repeated === undefined ? await this.#takeOver(request, askedAtMs) : known
+    const present = repeated?.present ?? found !== undefined
+    const session = found ?? newSession(name)
+    const attached = this.#connect(session, request, present)
+    session.askedAtMs = askedAtMs
+    if (requestId !== '') session.opening = { requestId, present }
+    await this.#store(session)
+    return attached
+  }
+
+  /** Ends the connection before, and returns what is left of its session. */
+  async #takeOver(request: AttachRequest, askedAtMs: number): Promise<Session | undefined> {
     let session = this.#sessions.get(request.session)
-    requireOwner(session, request)
+    // A client that has waited too long connects again, while its first broker goes on asking.
+    if (askedAtMs < (session?.askedAtMs ?? askedAtMs)) {
+      throw new BrokerError('TAKEN_OVER', 'a later connection has had the session')
+    }
     if (session?.connected !== undefined) {
       const before = session.connected
       await this.#options.connections.evict(before.node, to(session, before))
       if (sameAttachment(session.connected, before)) await this.#disconnected(session, true)
       session = this.#sessions.get(request.session)
     }
-    if (session !== undefined && request.cleanStart) {
-      await this.#publishWill(session)
-      await this.#delete(session)
-      session = undefined
-    }
-    const present = session !== undefined
-    session ??= newSession(request.session)
-    const attached = this.#connect(session, request, present)
-    await this.#store(session)
-    return attached
+    if (session === undefined || !request.cleanStart) return session
+    await this.#publishWill(session)
+    await this.#delete(session)
+    return undefined
   }
 
   /**
@@ -197,7 +211,9 @@ export class SessionShard {
     if (isKept || this.#stopped || this.#sessions.has(name) || this.#turns.isTaken(name)) {
       return undefined
     }
-    return this.#connect(newSession(name), request, false)
+    const session = newSession(name)
+    session.askedAtMs = Math.floor(this.#options.clock.nowMs())
+    return this.#connect(session, request, false)
   }
 
   #connect(session: Session, request: AttachRequest, present: boolean): Attached {
@@ -227,6 +243,7 @@ export class SessionShard {
     session.expirySeconds = expirySeconds
     session.user = user
     session.connected = connected
+    session.opening = undefined
     session.detachedAtMs = 0
     session.will = will
     if (expirySeconds !== EXPIRES_AT_ONCE) session.inbox ??= this.#newInbox(session)
@@ -261,7 +278,9 @@ export class SessionShard {
 
   detach(request: DetachRequest): Promise<void> {
     return this.#inTurn(request.to.session, async () => {
-      const session = this.#current(request.to)
+      const known = this.#sessions.get(request.to.session)
+      const isNamed = known?.opening !== undefined && known.opening.requestId === request.requestId
+      const session = isNamed ? known : this.#current(request.to)
       if (session === undefined) return
       if (request.expirySeconds !== undefined) session.expirySeconds = request.expirySeconds
       await this.#disconnected(session, request.publishWill)
@@ -289,8 +308,7 @@ export class SessionShard {
       return known
     })
     const announced = this.#options.announce({ reset: false, added, removed: [] })
-    await this.#committed()
-    await announced
+    await Promise.all([this.#committed(), announced])
     return existed
   }
 
@@ -330,8 +348,7 @@ export class SessionShard {
   async enqueue(address: SessionAddress, messages: readonly Enqueued[]): Promise<void> {
     const { inbox } = this.#currentOrThrow(address)
     const owed = messages.map(({ message, identifiers }) => inbox?.append(message, identifiers))
-    await this.#committed()
-    await Promise.all(owed)
+    await Promise.all([this.#committed(), ...owed])
   }
 
   /** Notes a packet id before its message is routed, or forgets it. Durable when it resolves. */
@@ -396,6 +413,7 @@ export class SessionShard {
 
   async #disconnected(session: Session, publishWill: boolean): Promise<void> {
     session.connected = undefined
+    session.opening = undefined
     session.detachedAtMs = this.#options.clock.wallMs()
     session.inbox?.detach()
     if (!publishWill) session.will = undefined

@@ -12,6 +12,12 @@ export interface Connected extends Attachment {
   readonly nodeEpoch: number
 }
 
+/** The attach that made a connection. Its broker repeats it when the answer is lost. */
+interface Opening {
+  readonly requestId: string
+  readonly present: boolean
+}
+
 export interface Will {
   readonly message: Message
   readonly delaySeconds: number
@@ -28,6 +34,9 @@ export interface Session {
   user: string
   expirySeconds: number
   connected: Connected | undefined
+  opening: Opening | undefined
+  /** When the newest connection first asked this owner, or one before it; monotonic, ms. */
+  askedAtMs: number | undefined
   /** Wall clock, ms; 0 while connected. */
   detachedAtMs: number
   will: Will | undefined
@@ -117,6 +126,8 @@ export function newSession(name: string): Session {
     user: '',
     expirySeconds: EXPIRES_AT_ONCE,
     connected: undefined,
+    opening: undefined,
+    askedAtMs: undefined,
     detachedAtMs: 0,
     will: undefined,
     subscriptions: undefined,
@@ -132,6 +143,7 @@ interface StoredSession {
   hasInbox: boolean
   expirySeconds: number
   connected: Connected | undefined
+  opening: Opening | undefined
   detachedAtMs: number
   will: { message: StoredMessage; delaySeconds: number } | undefined
 }
@@ -151,6 +163,7 @@ export function encodeSession(session: Session): Uint8Array {
     hasInbox: session.inbox !== undefined,
     expirySeconds,
     connected,
+    opening: session.opening,
     detachedAtMs,
     will: will && { message: encodeMessage(will.message), delaySeconds: will.delaySeconds },
   }
@@ -168,6 +181,7 @@ export function decodeSession(
     user: stored.user ?? '',
     expirySeconds: stored.expirySeconds,
     connected: stored.connected,
+    opening: stored.opening,
     detachedAtMs: stored.detachedAtMs,
     will: stored.will && {
       message: decodeMessage(stored.will.message),

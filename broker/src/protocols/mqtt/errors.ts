@@ -7,13 +7,15 @@ import type { Refusal } from '../shared/admission.ts'
 import { ReasonCode } from './packets.ts'
 
 const REASON: Record<BrokerErrorCode, number> = {
-  UNAVAILABLE: ReasonCode.serverUnavailable,
+  // Only CONNACK may say "server unavailable".
+  UNAVAILABLE: ReasonCode.serverBusy,
   TAKEN_OVER: ReasonCode.sessionTakenOver,
   REFUSED: ReasonCode.quotaExceeded,
   SHUTTING_DOWN: ReasonCode.serverShuttingDown,
   NOT_FOUND: ReasonCode.implementationSpecificError,
 }
 
+/** A code for DISCONNECT. [MQTT-3.14.2-1] */
 export function reasonOf(error: unknown): number {
   return error instanceof BrokerError ? REASON[error.code] : ReasonCode.unspecifiedError
 }

@@ -126,6 +126,7 @@ export function toWill(will: Will, { publisher, nowMs, nextToken }: WillContext)
   const isForQueue = replyQueueOf(unqualified(will.topic)) !== undefined
   const { willDelayInterval = 0, ...properties } = will.properties
   const expiry = properties.messageExpiryInterval
+  const token = isForQueue || will.qos === 2 ? nextToken() : ''
   return {
     delaySeconds: willDelayInterval,
     message: {
@@ -140,7 +141,7 @@ export function toWill(will: Will, { publisher, nowMs, nextToken }: WillContext)
       expiresAtMs: expiry === undefined ? 0 : nowMs + expiry * 1000,
       publisher,
       // The token says that the right to the queue was checked, and the queue takes the will once by it.
-      token: isForQueue ? `${MOVE_TOKEN}${nextToken()}` : '',
+      token: isForQueue ? `${MOVE_TOKEN}${token}` : token,
     },
   }
 }

@@ -1,4 +1,7 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
+import { AttachedSession } from '../../core/attached-session.ts'
+import { BrokerError } from '../../core/errors.ts'
+import { SessionQueue } from '../../core/sessions/session-queue.ts'
 import { MqttBench } from '../../testing/mqtt-bench.ts'
 import { eventually } from '../../testing/virtual-clock.ts'
 import { ReasonCode } from './packets.ts'
@@ -265,5 +268,48 @@ describe('MQTT 3.1', () => {
     const pub = await connected({}, { protocolVersion: 5 })
     pub.publish('old/a', 'x', { qos: 1, messageId: 1, properties: { contentType: 'a' } })
     expect(await sub.next('publish')).toMatchObject({ topic: 'old/a', qos: 1 })
+  })
+})
+
+describe('a session whose owner does not answer', () => {
+  afterEach(() => void vi.restoreAllMocks())
+  const silence = new BrokerError('UNAVAILABLE', 'the answer is lost')
+
+  test.each(['subscribe', 'unsubscribe'] as const)(
+    'is closed, since its %s may hold',
+    async (cmd) => {
+      const client = await connected({ sessionExpiryInterval: 9 })
+      vi.spyOn(AttachedSession.prototype, cmd).mockRejectedValue(silence)
+      const subscriptions = [{ topic: 'a', qos: 1 as const }]
+      if (cmd === 'subscribe') client.send({ cmd, messageId: 1, subscriptions })
+      else client.send({ cmd, messageId: 1, unsubscriptions: ['a'] })
+      await client.next('disconnect')
+      await client.closed()
+    },
+  )
+
+  test('gets a will and a retained message of QoS 2 once, however often they are stored', async () => {
+    const { append } = SessionQueue.prototype
+    vi.spyOn(SessionQueue.prototype, 'append').mockImplementation(function (
+      this: SessionQueue,
+      ...given
+    ) {
+      return append.apply(this, given) ?? append.apply(this, given)
+    })
+    const [early, late] = [
+      await connected({ sessionExpiryInterval: 9 }),
+      await connected({ sessionExpiryInterval: 9 }),
+    ]
+    await early.subscribe('will/once', 2)
+    const rude = await connected(
+      {},
+      { will: { ...willOf('will/once').will, qos: 2, retain: true } },
+    )
+    rude.drop()
+    await early.next('publish')
+    await late.subscribe('will/once', 2)
+    await late.next('publish')
+    await Promise.all([early.ping(), late.ping()])
+    expect([early.publishes, late.publishes]).toEqual([[], []])
   })
 })

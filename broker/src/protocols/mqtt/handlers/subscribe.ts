@@ -6,7 +6,6 @@ import { effectiveQos } from '../../../core/message.ts'
 import { filterMatches } from '../../../core/messaging.ts'
 import { qualifiedFilter } from '../../../core/tenants.ts'
 import type { Connected } from '../connected.ts'
-import { reasonOf } from '../errors.ts'
 import { toSubscription } from '../mapping.ts'
 import { ReasonCode, type SubscribePacket, type SubscriptionRequest } from '../packets.ts'
 import { isFilter } from '../rewrite.ts'
@@ -23,7 +22,7 @@ const REASONS: Readonly<Record<number, string>> = {
   [ReasonCode.notAuthorized]: 'the client may not subscribe to this filter',
   [ReasonCode.quotaExceeded]: 'another session has this filter for itself',
   [ReasonCode.topicFilterInvalid]: 'this filter cannot be had',
-  [ReasonCode.serverUnavailable]: 'the session cannot be reached',
+  [ReasonCode.unspecifiedError]: 'the session cannot be reached',
 }
 
 /** A filter of the request, as it is kept. */
@@ -57,7 +56,9 @@ export async function subscribe(
     }
     await confirmClaims(session, connected, accepted)
   } catch (error) {
-    for (const each of accepted) each.refusal ??= reasonOf(error)
+    // The subscriptions may hold all the same, so a refusal would be untrue.
+    session.failed(error)
+    return
   }
   for (const [index, { packetId }] of packets.entries()) {
     answer(session, packetId, asked[index] ?? [])
@@ -142,8 +143,8 @@ async function claim(
     try {
       const isMine = await messaging.claim(filter, connected.session.name, filter)
       if (!isMine) each.refusal = ReasonCode.quotaExceeded
-    } catch (error) {
-      each.refusal = reasonOf(error)
+    } catch {
+      each.refusal = ReasonCode.unspecifiedError
     }
   }
 }
@@ -170,16 +171,18 @@ export async function sendRetained(
 ): Promise<void> {
   if (retainHandling === 2 || (retainHandling === 1 && !isNew)) return
   try {
-    const { messaging, system } = session.services
+    const { messaging, system, nextToken } = session.services
+    const send = (kept: readonly Message[]) =>
+      sendKept(connected, kept, { subscription, nextToken })
     const { filter } = subscription
     if (filter.startsWith('$SYS/')) {
       const said = system.current().filter(({ address }) => filterMatches(filter, address))
-      await sendKept(connected, subscription, said)
+      await send(said)
     }
     await messaging.retainedPages(filter, (kept) => {
       // Each SUBSCRIBE would add a page, whether the client reads or not.
       if (connected.outbound.isOverfull) return { room: hasCaughtUp(session, connected) }
-      return sendKept(connected, subscription, kept).then(() => hasCaughtUp(session, connected))
+      return send(kept).then(() => hasCaughtUp(session, connected))
     })
   } catch (error) {
     session.failed(error)
@@ -188,14 +191,14 @@ export async function sendRetained(
 
 async function sendKept(
   connected: Connected,
-  subscription: Subscription,
   kept: readonly Message[],
+  { subscription, nextToken }: { subscription: Subscription; nextToken: () => string },
 ): Promise<void> {
   const identifiers = subscription.identifier === 0 ? [] : [subscription.identifier]
   const durable: { message: Message; identifiers: readonly number[] }[] = []
   for (const stored of kept) {
     const qos = effectiveQos(stored, [subscription])
-    const message: Message = { ...stored, qos, retain: true, token: '' }
+    const message: Message = { ...stored, qos, retain: true, token: qos === 2 ? nextToken() : '' }
     if (qos > 0 && connected.session.durable) durable.push({ message, identifiers })
     else connected.outbound.sendLive(message, { qos, retain: true, identifiers })
   }

@@ -2,7 +2,6 @@
 
 import { qualifiedFilter } from '../../../core/tenants.ts'
 import type { Connected } from '../connected.ts'
-import { reasonOf } from '../errors.ts'
 import { ReasonCode, type UnsubscribePacket } from '../packets.ts'
 import type { MqttSession } from '../session.ts'
 import { filterOf } from './subscribe.ts'
@@ -32,12 +31,9 @@ export async function unsubscribe(
       known ? ReasonCode.success : ReasonCode.noSubscriptionExisted,
     )
   } catch (error) {
-    // Before MQTT 5 an UNSUBACK cannot say no.
-    if (session.version < 5) {
-      session.failed(error)
-      return
-    }
-    reasonCodes = packets.flatMap(({ filters }) => filters.map(() => reasonOf(error)))
+    // A part may have been done, which no UNSUBACK can say.
+    session.failed(error)
+    return
   }
   for (const { packetId, filters } of packets) {
     const its = reasonCodes.splice(0, filters.length)

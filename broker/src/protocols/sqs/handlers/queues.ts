@@ -156,13 +156,17 @@ export async function purgeQueue(
   const queue = queueAt(call, QueueUrl)
   authorize(call, 'PurgeQueue', queue)
   const nowMs = call.services.clock.wallMs()
+  let written: string | undefined
   // Kept with the queue, so that every broker knows of it.
   await setPurged(queue, call, (before) => {
+    // A change whose answer was lost meets its own result.
+    if (written !== undefined && before['PurgedAt'] === written) return before
     if (nowMs - Number(before['PurgedAt'] ?? 0) < PURGE_EVERY_MS) {
       const message = `Only one PurgeQueue operation on ${nameOf(queue)} is allowed every 60 seconds.`
       throw new SqsError('PurgeQueueInProgress', message)
     }
-    return { ...before, PurgedAt: String(nowMs) }
+    written = String(nowMs)
+    return { ...before, PurgedAt: written }
   })
   try {
     await ask(call, queue, { kind: 'done', request: { kind: 'purge' } })
