@@ -2,7 +2,7 @@
  * gRPC server reflection, loaded when somebody asks: its libraries take longer to load than the rest of a
  * server. Until then only the two method paths are known here (v1 and v1alpha, the same messages).
  */
-import type { Server, ServerDuplexStream, ServiceDefinition } from '@grpc/grpc-js'
+import { type Server, type ServerDuplexStream, type ServiceDefinition, status } from '@grpc/grpc-js'
 
 const PATHS = [
   '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
@@ -29,7 +29,7 @@ export function serveReflection(server: Server, services: readonly string[]): vo
     server.addService(definition, {
       serverReflectionInfo: (stream: RawStream) => {
         loading ??= load(services)
-        void answer(path, stream, loading)
+        answer(path, stream, loading).catch((error: unknown) => stream.emit('error', error))
       },
     })
   }
@@ -70,7 +70,14 @@ async function answer(
     write: (reply: unknown) => stream.write(method.responseSerialize(reply)),
     end: () => stream.end(),
   })
-  deliver = (bytes) => onData?.(method.requestDeserialize(bytes))
+  deliver = (bytes) => {
+    try {
+      onData?.(method.requestDeserialize(bytes))
+    } catch {
+      deliver = () => undefined
+      stream.emit('error', { code: status.INVALID_ARGUMENT, details: 'the request cannot be read' })
+    }
+  }
   for (const bytes of waiting) deliver(bytes)
   if (ended) onEnd?.()
   else stream.on('end', () => onEnd?.())

@@ -5,6 +5,7 @@
  */
 import type { FileHandle } from 'node:fs/promises'
 import { StorageError } from '../errors.ts'
+import type { Logger } from '../logger.ts'
 import type { Engine } from './engine.ts'
 import type { GroupWriter } from './group-writer.ts'
 import { shardOf } from './keys.ts'
@@ -18,6 +19,7 @@ import type { WriteGroup } from './write-group.ts'
 export interface CompactionParts {
   readonly engine: Engine
   readonly segments: Segments
+  readonly logger: Logger | undefined
   readonly writer: GroupWriter
   readonly shardWriter: (shard: number) => Promise<ShardWriter>
 }
@@ -70,11 +72,14 @@ export class Compaction {
   }
 
   async #copyRest(sparse: SparseFile): Promise<void> {
-    const { segments } = this.#parts
+    const { segments, logger } = this.#parts
     try {
       await segments.use(sparse.segment, (file) => this.#copyFrom(file, sparse))
     } catch (error) {
-      if (!(error instanceof StorageError)) throw error
+      if (!(error instanceof StorageError)) {
+        const fields = { errId: 'COMPACTION_FAILED', segment: sparse.segment, err: error }
+        logger?.warn(fields, 'a segment file stays as it is')
+      }
     }
     // The rest is damaged, or could not be found.
     if (segments.wantedBytesOf(sparse.segment) > 0) segments.giveUp(sparse.segment)

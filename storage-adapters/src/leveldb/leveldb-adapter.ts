@@ -201,6 +201,7 @@ class LevelDbAdapter implements StorageAdapter {
       },
     })
     this.#compaction = new Compaction({
+      logger: options.logger,
       engine,
       segments,
       writer: this.#writer,

@@ -15,6 +15,7 @@ import {
 } from '../conformance/fixtures.ts'
 import type { StorageAdapter } from '../storage-adapter.ts'
 import { openLevelDbStorage } from './leveldb-adapter.ts'
+import { Segments } from './segments.ts'
 
 let directory = ''
 let adapter: StorageAdapter
@@ -111,6 +112,21 @@ describe('segment files', () => {
     const kept = Array.from({ length: 150 }, (_, at) => batchAt(at, `${at}`))
     expectBytes(await readAll(adapter, 'kept'), kept)
     expect((await adapter.check?.(shard))?.problems).toEqual([])
+  }, 60_000)
+
+  test('that cannot be read are not copied, and storage goes on', async () => {
+    const first = await openWriter(adapter)
+    await first.commit(append('kept', 0, 'x'))
+    for (let at = 0; at < 80; at += 1) await first.commit(append('log', at, megabyte))
+    await reopen()
+    const use = vi.spyOn(Segments.prototype, 'use').mockRejectedValue(new Error('EIO'))
+    onTestFinished(() => use.mockRestore())
+    const writer = await openWriter(adapter, { epoch: 2 })
+    await writer.commit({ kind: 'trim', log: 'log', beforeOffset: 80 })
+    await expect.poll(() => use.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(0)
+    use.mockRestore()
+    await writer.commit(append('kept', 1, 'y'))
+    expectBytes(await readAll(adapter, 'kept'), [batchAt(0, 'x'), batchAt(1, 'y')])
   }, 60_000)
 
   test('that are being consumed go without a copy', async () => {

@@ -23,3 +23,14 @@ test('pongs do not pile up for a client that does not read, and its last ping is
   await settle()
   expect(Buffer.concat(written).subarray(-3)).toEqual(Buffer.of(0x8a, 1, 200))
 })
+
+test('a refused upgrade is closed, and its errors are heard', async () => {
+  const written: Buffer[] = []
+  const socket = new MemoryStream((bytes) => written.push(bytes))
+  const options = { subprotocols: [], paths: ['/other'], messageBytesMax: 100 }
+  new WebSocketUpgrade({ ...options, refusalOf: () => undefined, onStream() {} }).accept(socket)
+  socket.receive(Buffer.from(UPGRADE))
+  await settle()
+  expect([written.join(''), socket.destroyed]).toEqual([expect.stringContaining('404'), true])
+  expect(() => socket.emit('error', new Error('reset'))).not.toThrow()
+})

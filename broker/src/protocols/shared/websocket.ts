@@ -93,7 +93,10 @@ function refusePlain(_request: IncomingMessage, response: ServerResponse): void 
 
 function endHttp(socket: Duplex, status: string, text: string): void {
   const head = `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\n`
-  socket.end(`${head}Content-Length: ${Buffer.byteLength(text)}\r\n\r\n${text}`)
+  // The HTTP server has let go of the socket: nobody else hears of a reset, or closes it.
+  const close = () => socket.destroy()
+  socket.on('error', close)
+  socket.end(`${head}Content-Length: ${Buffer.byteLength(text)}\r\n\r\n${text}`, close)
 }
 
 /** Binary messages, one after the other, as bytes; each write is a message. */
