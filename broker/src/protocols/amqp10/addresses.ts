@@ -3,6 +3,7 @@
  * client says by a capability whether it means a queue or a topic.
  */
 import { DIRECT_REPLIES, TO_ADDRESS } from '../shared/reply-to.ts'
+import type { Value } from './codec/values.ts'
 import type { Endpoint } from './endpoint.ts'
 import { Amqp10Error } from './errors.ts'
 import { plainOf } from './mapping.ts'
@@ -92,4 +93,15 @@ function plainNode({ services, tenant }: Endpoint, name: string, wanted: Wanted)
   }
   // A late reply must not bring the queue of a client that has gone back for ever.
   return { kind: 'queue', name, isMade: !name.startsWith(GENERATED) }
+}
+
+const DELETE_ON_CLOSE: Value = {
+  type: 'described',
+  value: { descriptor: { type: 'ulong', value: 0x2bn }, value: { type: 'list', value: [] } },
+}
+
+/** The fields of a dynamic terminus: its node goes with the link, whatever the client has wished. [AMQP 1.0 section 3.5.10] */
+export function dynamicAt(value: string) {
+  const dynamicNodeProperties = new Map([['lifetime-policy', DELETE_ON_CLOSE]])
+  return { address: { type: 'string', value }, durable: 0, dynamicNodeProperties } as const
 }

@@ -44,7 +44,7 @@ async function begin() {
     await settle()
     return shown.splice(0)
   }
-  return { browser, cluster, node, show }
+  return { browser, cluster, node, show, shown }
 }
 
 test('transient messages have their place among stored ones, also after the queue has moved', async () => {
@@ -95,4 +95,12 @@ test('a queue that has no owner for long is not taken for deleted', async () => 
   await cluster.cut('a', 'b', false)
   await cluster.clock.advance(5_000)
   expect(await show(0)).toEqual(SENT)
+})
+
+test('a browser with credit shows what comes later', async () => {
+  const { cluster, node, show, shown } = await begin()
+  await show(100)
+  node.messaging.publish(messageTo('q', 'later', { protocol: 'stored' }), undefined)
+  await cluster.clock.advance(2_000)
+  expect(shown).toEqual(['later'])
 })

@@ -1,5 +1,6 @@
 /** Shows the messages of a queue without taking any: each that is there once, in the order of delivery. */
 import { BrokerError } from '../../core/errors.ts'
+import type { Timer } from '../../core/ports/clock.ts'
 import type { ConsumeOptions, Drained, QueueConsumer } from '../../core/queues/consuming.ts'
 import type { QueuePosition } from '../../core/queues/queue-requests.ts'
 import { BESIDE_LOG } from '../../core/queues/receipt.ts'
@@ -7,6 +8,8 @@ import { BROWSED_AT_ONCE } from './limits.ts'
 import type { Amqp10Services, Matches } from './services.ts'
 
 const RETRY_MS = 500
+/** The queue tells a browser of no new message. */
+const LOOK_MS = 1_000
 
 /** A consumer to its link, but the queue knows nothing of it. */
 export class QueueBrowser implements QueueConsumer {
@@ -21,6 +24,7 @@ export class QueueBrowser implements QueueConsumer {
   #isDraining = false
   #isOver = false
   #running: Promise<void> | undefined
+  #look: Timer | undefined
 
   /** Throws BrokerError REFUSED where the selector is none. */
   constructor(
@@ -66,6 +70,7 @@ export class QueueBrowser implements QueueConsumer {
 
   close(): void {
     this.#isOver = true
+    this.#look?.cancel()
   }
 
   #run(): void {
@@ -78,6 +83,8 @@ export class QueueBrowser implements QueueConsumer {
       })
       .finally(() => {
         this.#running = undefined
+        this.#look?.cancel()
+        if (this.#isWilling) this.#look = this.#services.clock.after(LOOK_MS, () => this.#run())
       })
   }
 

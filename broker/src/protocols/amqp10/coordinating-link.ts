@@ -28,17 +28,19 @@ export class CoordinatingLink extends TakingLink {
     }
   }
 
-  protected took(message: Buffer, { deliveryId }: Sent): void {
+  protected took(message: Buffer, { deliveryId, settled }: Sent): void {
     const settle = (state: Composite): void => {
-      this.underWay--
       this.session.flush()
-      this.session.settled({ first: deliveryId, last: deliveryId }, state)
-      this.refill()
+      if (!this.isCutOff) this.session.settled({ first: deliveryId, last: deliveryId }, state)
+      this.finished()
     }
+    const request = bodyOf(message)
     this.underWay++
-    this.#answer(bodyOf(message)).then(settle, (thrown: unknown) => {
+    this.#answer(request).then(settle, (thrown: unknown) => {
       const error =
         asAmqp10Error(thrown) ?? new Amqp10Error('amqp:internal-error', 'the request failed')
+      // A client that has settled its request would not hear the refusal. [AMQP 1.0 section 4.2]
+      if (settled) this.detach(error)
       settle({ name: 'rejected', error: error.asComposite })
     })
   }
@@ -46,6 +48,8 @@ export class CoordinatingLink extends TakingLink {
   async #answer(request: Composite): Promise<Composite> {
     const { transactions } = this.session.endpoint
     if (request.name === 'declare') {
+      if (request.globalId !== undefined)
+        throw new Amqp10Error('amqp:not-implemented', 'distributed transactions')
       const transaction = transactions.begin()
       this.#open.add(transaction)
       return { name: 'declared', txnId: transaction.id }
@@ -56,8 +60,12 @@ export class CoordinatingLink extends TakingLink {
     // Some of its messages may wait for their queue to be made.
     const { sessions } = this.session.endpoint
     const turns: Promise<void>[] = []
-    for (const { links } of sessions) {
-      for (const { turn } of links.values()) if (turn !== undefined) turns.push(turn)
+    for (const { links, detaching } of sessions) {
+      for (const { turn, begunIn } of [...links.values(), ...detaching]) {
+        if (turn !== undefined) turns.push(turn)
+        if (begunIn !== undefined && request.txnId?.equals(begunIn))
+          transactions.get(begunIn)?.spoil('a message is not whole')
+      }
     }
     await Promise.all(turns)
     const transaction = transactions.find(request.txnId)

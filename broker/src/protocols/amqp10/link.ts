@@ -11,11 +11,23 @@ import type { Session } from './session.ts'
 export const WAITING_BYTES = 1_024
 
 /** The credit that a flow leaves a sender with its own count. Counts wrap around; credit does not. [AMQP 1.0 section 2.6.7] */
-export function creditBy(flow: CompositeOf<'flow'>, ownCount: number): number {
-  const { deliveryCount = 0, linkCredit = 0 } = flow
+export function creditBy(flow: CompositeOf<'flow'>, ownCount: number, before: number): number {
+  const { deliveryCount = 0, linkCredit } = flow
+  if (linkCredit === undefined) return before
   const unseen = Math.max(0, (ownCount - deliveryCount) | 0)
   return Math.max(0, linkCredit - unseen)
 }
+
+/** Joins two flows that wait. The later one says all, unless it names no credit. */
+export function laterFlow(
+  before: CompositeOf<'flow'> | undefined,
+  flow: CompositeOf<'flow'>,
+): CompositeOf<'flow'> {
+  if (before === undefined) return flow
+  return { ...(flow.linkCredit === undefined ? before : flow), echo: before.echo || flow.echo }
+}
+
+const CAPABILITIES = ['DELAYED_DELIVERY', 'SHARED-SUBS']
 
 export interface End {
   readonly isOrderly: boolean
@@ -30,10 +42,12 @@ export abstract class Link {
   /** The largest message that the client takes. [AMQP 1.0 section 2.7.3] */
   protected readonly messageBytesMax: number
   #state: 'attaching' | 'attached' | 'gone' = 'attaching'
-  /** The last flow that came before it was attached: each says all, so it replaces those before. */
+  /** The flows that came before it was attached, as one. */
   #earlyFlow: CompositeOf<'flow'> | undefined
   /** The client has detached it before it was attached. */
   #earlyDetach: Pick<End, 'isClosed'> | undefined
+  /** The client has given it this link's handle before it heard our detach. */
+  #next: Link | undefined
   /** We have detached it with an error: no frame of it may follow. */
   isCutOff = false
   /** Wall clock, ms. */
@@ -60,6 +74,11 @@ export abstract class Link {
     return this.#state === 'gone'
   }
 
+  protected get offeredCapabilities(): readonly string[] | undefined {
+    const known = this.attach.desiredCapabilities?.filter((one) => CAPABILITIES.includes(one))
+    return known?.length === 0 ? undefined : known
+  }
+
   /** Resolves with what the client is to be told of it. Rejects with Amqp10Error or BrokerError. */
   protected abstract open(): Promise<Omit<CompositeOf<'attach'>, 'name'>>
   /** It is attached: messages, or credit, may be sent. */
@@ -71,11 +90,31 @@ export abstract class Link {
    */
   protected abstract ended(how: End): Promise<void> | undefined
 
+  /** Our handles are the client's, so it waits until we have detached the link that had its handle before. */
   start(): void {
-    this.open().then(
-      (told) => this.#attached(told),
-      (error: unknown) => this.detach(error),
-    )
+    const before = [...this.session.detaching].findLast(({ handle }) => handle === this.handle)
+    if (before === undefined) void this.#open()
+    else before.#precede(this)
+  }
+
+  #precede(next: Link): void {
+    this.#next = next
+  }
+
+  async #open(): Promise<void> {
+    try {
+      this.#attached(await this.open())
+    } catch (error) {
+      this.detach(error)
+    }
+  }
+
+  #sendDetach(closed: boolean, error?: CompositeOf<'error'>): void {
+    const { session, handle } = this
+    session.flush()
+    session.send({ name: 'detach', handle, closed, error })
+    session.detaching.delete(this)
+    if (this.#next?.isGone === false && !session.isEnded) void this.#next.#open()
   }
 
   #answer(told: Omit<CompositeOf<'attach'>, 'name'>): boolean {
@@ -113,6 +152,13 @@ export abstract class Link {
     this.detach(new Amqp10Error('amqp:link:stolen', text), isOrderly)
   }
 
+  /** Tells a client that receives the state of now, behind the messages that it counts. */
+  protected tell(state: Omit<CompositeOf<'flow'>, 'name'>): void {
+    this.session.afterDeliveries(() => {
+      if (!this.isGone) this.session.flow({ handle: this.handle, ...state })
+    })
+  }
+
   /** Ends it at a message that the client does not take, once the messages before that one are sent. */
   protected exceeded(bytes: number): void {
     const text = `a message of ${bytes} bytes is larger than max-message-size ${this.messageBytesMax}`
@@ -127,29 +173,26 @@ export abstract class Link {
     // The client learns from a link without an end that there is none, and then why. [AMQP 1.0 section 2.6.3]
     if (this.#state === 'attaching') this.#answer(this.role ? { initialDeliveryCount: 0 } : {})
     this.isCutOff = true
-    this.session.flush()
-    this.session.send({ name: 'detach', handle: this.handle, closed: true, error })
-    if (this.#earlyDetach !== undefined) this.session.links.delete(this.handle)
+    this.#sendDetach(true, error)
     this.#over({ isOrderly, isClosed: false })
   }
 
   /** The client detaches it, for good when it is closed. */
   detached(isClosed: boolean): void {
     const { session, handle } = this
+    if (session.links.get(handle) === this) session.links.delete(handle)
+    // After an error of ours it is the answer.
+    if (this.#state === 'gone') return
+    session.detaching.add(this)
     if (this.#state === 'attaching') {
-      this.#earlyDetach ??= { isClosed }
+      this.#earlyDetach = { isClosed }
       return
     }
-    // After an error of ours it is the answer, and the handle is free.
-    if (session.links.get(handle) === this) session.links.delete(handle)
-    if (this.#state === 'gone') return
     session.flush()
-    const done = this.#end({ isOrderly: true, isClosed }) ?? Promise.resolve()
     const answer = (error?: CompositeOf<'error'>): void =>
-      session.afterDeliveries(() => {
-        session.send({ name: 'detach', handle, closed: isClosed, error })
-      })
-    done.then(
+      session.afterDeliveries(() => this.#sendDetach(isClosed, error))
+    // go-amqp ends its session at a disposition for a link that is gone.
+    Promise.all([this.#end({ isOrderly: true, isClosed }), this.whenSettled()]).then(
       () => answer(),
       (error: unknown) => answer(this.#errorOf(error).asComposite),
     )
@@ -176,13 +219,23 @@ export abstract class Link {
   /** The client has credit to give, or asks for ours. */
   flow(flow: CompositeOf<'flow'>): void {
     if (this.#state === 'attaching') {
-      this.#earlyFlow = this.#earlyFlow?.echo === true ? { ...flow, echo: true } : flow
+      this.#earlyFlow = laterFlow(this.#earlyFlow, flow)
     } else if (this.#state === 'attached') this.flowed(flow)
   }
 
   /** `reader` stands at the part of a message that came. */
   transfer(_transfer: CompositeOf<'transfer'>, _reader: ByteReader): void {
     throw new Amqp10Error('amqp:not-allowed', 'a receiver sends no messages')
+  }
+
+  /** Resolves when the client has been told the outcomes of its messages; undefined: it has. */
+  protected whenSettled(): Promise<void> | undefined {
+    return undefined
+  }
+
+  /** The transaction of a message that is not whole. */
+  get begunIn(): Buffer | undefined {
+    return undefined
   }
 
   /** Forgets a message that is not whole. */

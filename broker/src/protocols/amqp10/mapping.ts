@@ -679,8 +679,9 @@ function annotated(kept: Buffer, more: Fields): Buffer {
 }
 
 /** The header, with how often the message has failed. [AMQP 1.0 section 3.2.1] */
-function counted(header: Buffer, deliveryCount: number): Buffer {
+function counted(header: Buffer, failures: number): Buffer {
   const { header: said } = readingOf({ header, kept: NO_BYTES })
+  const deliveryCount = Math.min((said.deliveryCount ?? 0) + failures, 0xffff_ffff)
   return encoded({ ...said, deliveryCount, firstAcquirer: false })
 }
 

@@ -31,6 +31,9 @@ const PART_BYTES = 128
 interface UnderWay {
   readonly deliveryId: number
   readonly isSettled: boolean
+  /** The client settles it when it has heard what became of it. */
+  readonly isSecond: boolean
+  readonly messageFormat: number
   readonly txnId: Buffer | undefined
   readonly bytes: number
   readonly deliveryTag: Buffer
@@ -40,8 +43,22 @@ interface UnderWay {
 export interface Sent {
   readonly deliveryId: number
   readonly settled: boolean
-  readonly state: Composite | undefined
+  readonly txnId: Buffer | undefined
   readonly deliveryTag: Buffer
+  readonly messageFormat: number
+  readonly rcvSettleMode: number | undefined
+}
+
+function txnIdOf(state: Composite | undefined): Buffer | undefined {
+  return state?.name === 'transactionalState' ? (state.txnId ?? NO_BYTES) : undefined
+}
+
+/** Any frame of a message may be the first to settle it, or to name its state. [AMQP 1.0 section 2.7.5] */
+function continued(
+  first: CompositeOf<'transfer'>,
+  next: CompositeOf<'transfer'>,
+): CompositeOf<'transfer'> {
+  return { ...first, settled: first.settled || next.settled, state: next.state ?? first.state }
 }
 
 /** A link that takes messages, whatever it does with them. */
@@ -55,6 +72,7 @@ export abstract class TakingLink extends Link {
   #parts: Buffer[] = []
   #partBytes = 0
   #first: CompositeOf<'transfer'> | undefined
+  #onSettled: (() => void) | undefined
 
   protected abstract took(message: Buffer, sent: Sent): void
 
@@ -94,9 +112,30 @@ export abstract class TakingLink extends Link {
     this.#tell()
   }
 
+  /** The client has been told the outcome of one message. */
+  protected finished(): void {
+    this.underWay--
+    if (this.underWay === 0) this.#onSettled?.()
+    this.refill()
+  }
+
+  protected override whenSettled(): Promise<void> | undefined {
+    if (this.underWay === 0) return undefined
+    return new Promise((resolve) => {
+      this.#onSettled = resolve
+    })
+  }
+
+  override get begunIn(): Buffer | undefined {
+    return txnIdOf(this.#first?.state)
+  }
+
   override transfer(transfer: CompositeOf<'transfer'>, reader: ByteReader): void {
-    if (this.isGone) return
-    const first = this.#first ?? transfer
+    if (this.isGone) {
+      this.#lose(txnIdOf(transfer.state))
+      return
+    }
+    const first = this.#first === undefined ? transfer : continued(this.#first, transfer)
     if (this.#first === undefined) {
       if (this.#credit === 0) {
         throw new Amqp10Error('amqp:link:transfer-limit-exceeded', 'more messages than credit')
@@ -112,7 +151,6 @@ export abstract class TakingLink extends Link {
       return
     }
     if (this.#partBytes > MESSAGE_BYTES_MAX) {
-      this.#clear()
       const text = `a message is larger than ${MESSAGE_BYTES_MAX} bytes`
       this.detach(new Amqp10Error('amqp:link:message-size-exceeded', text))
       return
@@ -126,9 +164,10 @@ export abstract class TakingLink extends Link {
     this.#clear()
     this.took(message, {
       deliveryId: first.deliveryId ?? 0,
-      // The last frame may be the first to say so.
-      settled: transfer.settled === true || first.settled === true,
-      state: transfer.state ?? first.state,
+      settled: first.settled === true,
+      txnId: txnIdOf(first.state),
+      messageFormat: first.messageFormat ?? 0,
+      rcvSettleMode: first.rcvSettleMode,
       deliveryTag: first.deliveryTag ?? NO_BYTES,
     })
   }
@@ -144,7 +183,12 @@ export abstract class TakingLink extends Link {
   }
 
   protected override abandon(): void {
+    this.#lose(this.begunIn)
     this.#clear()
+  }
+
+  #lose(txnId: Buffer | undefined): void {
+    this.session.endpoint.transactions.get(txnId)?.spoil('a message was lost with its link')
   }
 
   #clear(): void {
@@ -178,11 +222,10 @@ export class ReceivingLink extends TakingLink {
       sndSettleMode: this.attach.sndSettleMode,
       rcvSettleMode: this.attach.rcvSettleMode ?? RcvSettleMode.first,
       maxMessageSize: MESSAGE_BYTES_MAX,
-      offeredCapabilities: this.attach.desiredCapabilities,
+      offeredCapabilities: this.offeredCapabilities,
     }
   }
 
-  /** The client settles a message when it has heard what became of it. */
   get #isSecond(): boolean {
     return this.attach.rcvSettleMode === RcvSettleMode.second
   }
@@ -191,14 +234,17 @@ export class ReceivingLink extends TakingLink {
     return this.#turn
   }
 
-  protected took(message: Buffer, { deliveryId, settled, state, deliveryTag }: Sent): void {
+  protected took(message: Buffer, sent: Sent): void {
+    const { deliveryId, settled, txnId, deliveryTag, messageFormat } = sent
     const { endpoint } = this.session
     endpoint.messagesIn++
     endpoint.services.counts.messagesIn++
     const underWay: UnderWay = {
       deliveryId,
       isSettled: settled,
-      txnId: state?.name === 'transactionalState' ? (state.txnId ?? NO_BYTES) : undefined,
+      isSecond: this.#isSecond && sent.rcvSettleMode !== RcvSettleMode.first,
+      messageFormat,
+      txnId,
       bytes: message.length,
       deliveryTag,
     }
@@ -217,6 +263,8 @@ export class ReceivingLink extends TakingLink {
   #publish(underWay: UnderWay, message: Buffer): Promise<void> | undefined {
     try {
       const { endpoint } = this.session
+      if (underWay.messageFormat !== 0)
+        throw new Amqp10Error('amqp:not-implemented', `message-format ${underWay.messageFormat}`)
       // Proton cannot read a delivery without bytes, and would meet it again each time.
       if (message.length === 0)
         throw new Amqp10Error('amqp:decode-error', 'a message has no section')
@@ -293,25 +341,26 @@ export class ReceivingLink extends TakingLink {
   /** A client that does not hear of single messages is told by the end of the link. */
   #refuse(underWay: UnderWay, thrown: unknown): void {
     const error = asAmqp10Error(thrown)
+    const reason = `a message was refused: ${error?.message ?? 'the request failed'}`
+    this.session.endpoint.transactions.get(underWay.txnId)?.spoil(reason)
     if (error === undefined || underWay.isSettled) {
       this.#settled(underWay, RELEASED)
       this.detach(thrown)
     } else this.#settled(underWay, { name: 'rejected', error: error.asComposite })
   }
 
-  #settled({ deliveryId, isSettled, bytes }: UnderWay, state: Composite): void {
+  #settled({ deliveryId, isSettled, isSecond, bytes }: UnderWay, state: Composite): void {
     const { session } = this
     session.endpoint.owe(-bytes)
-    this.underWay--
-    if (!isSettled) {
+    if (!isSettled && !this.isCutOff) {
       const isAccepted = state === ACCEPTED || state.name === 'transactionalState'
-      if (isAccepted && !this.#isSecond) session.accept(deliveryId, state)
+      if (isAccepted && !isSecond) session.accept(deliveryId, state)
       else {
         session.flush()
-        session.settled({ first: deliveryId, last: deliveryId }, state, !this.#isSecond)
+        session.settled({ first: deliveryId, last: deliveryId }, state, !isSecond)
       }
     }
-    this.refill()
+    this.finished()
   }
 
   protected ended(_how: End): Promise<void> | undefined {

@@ -14,7 +14,7 @@ import { addressOf } from './addresses.ts'
 import { QueueBrowser } from './browser.ts'
 import { tagOf } from './delivery-tags.ts'
 import { Amqp10Error } from './errors.ts'
-import { creditBy, type End, Link, WAITING_BYTES } from './link.ts'
+import { creditBy, type End, Link, laterFlow, WAITING_BYTES } from './link.ts'
 import { deliveryOf, type Pieces } from './mapping.ts'
 import { annotatedOutcome, isAnnotating, outcomeOf } from './outcomes.ts'
 import { type Composite, type CompositeOf, SndSettleMode } from './packets.ts'
@@ -49,8 +49,9 @@ export class SendingLink extends Link implements DeliveringLink {
   #given = 0
   #deliveryCount = 0
   #unsettled = 0
-  /** The client's last word while the queue is drained. */
+  /** The client's last word while the queue is drained, or a subscription is taken up. */
   #later: CompositeOf<'flow'> | undefined
+  #takingUp: Promise<void> | undefined
   #isDraining = false
   #isEchoing = false
 
@@ -99,19 +100,34 @@ export class SendingLink extends Link implements DeliveringLink {
     }
     if (!resolved.isLookup) await this.#consume(resolved)
     const { terminus } = resolved
-    const isShared = terminus.capabilities?.includes('shared') === true
-    const isSubscription = resolved.ends === 'when-closed' && !resolved.isLookup && !isShared
-    stealFromOthers(endpoint, this.attach, isSubscription)
+    this.#steal(resolved)
     const timeout = this.#keptMs / 1_000
+    const mode = this.#isSettled ? SndSettleMode.settled : SndSettleMode.unsettled
     return {
       source: this.#keptMs > 0 ? { ...terminus, timeout } : terminus,
       target: this.attach.target,
-      sndSettleMode: this.#isSettled ? SndSettleMode.settled : SndSettleMode.unsettled,
+      sndSettleMode: this.attach.sndSettleMode === SndSettleMode.mixed ? SndSettleMode.mixed : mode,
       rcvSettleMode: this.attach.rcvSettleMode,
       unsettled: unsettledOf(this.#resumed),
       initialDeliveryCount: 0,
-      offeredCapabilities: this.attach.desiredCapabilities,
+      offeredCapabilities: this.offeredCapabilities,
     }
+  }
+
+  #steal({ terminus, ends, isLookup }: ResolvedSource): void {
+    const isShared = terminus.capabilities?.includes('shared') === true
+    const isSubscription = ends === 'when-closed' && !isLookup && !isShared
+    stealFromOthers(this.session.endpoint, this.attach, isSubscription)
+  }
+
+  /** A client that gives credit to a subscription which it has looked up wants its messages. */
+  async #takeUp(found: ResolvedSource): Promise<void> {
+    this.#resolved = { ...found, isLookup: false }
+    await this.#consume(found).catch((error: unknown) => this.detach(error))
+    this.#takingUp = undefined
+    if (this.isGone) return
+    this.#steal(this.#resolved)
+    this.#goOn()
   }
 
   async #consume({ queue, isBrowser, selector, stream }: ResolvedSource): Promise<void> {
@@ -166,12 +182,18 @@ export class SendingLink extends Link implements DeliveringLink {
   }
 
   protected flowed(flow: CompositeOf<'flow'>): void {
-    if (this.#isDraining) {
-      this.#later = flow
+    if (flow.properties?.has('txn-id') === true) {
+      this.detach(new Amqp10Error('amqp:not-implemented', 'transactional acquisition'))
+      return
+    }
+    if (this.#resolved?.isLookup === true && (flow.linkCredit ?? 0) > 0)
+      this.#takingUp = this.#takeUp(this.#resolved)
+    if (this.#isDraining || this.#takingUp !== undefined) {
+      this.#later = laterFlow(this.#later, flow)
       return
     }
     const { drain = false, echo = false } = flow
-    this.#credit = creditBy(flow, this.#deliveryCount)
+    this.#credit = creditBy(flow, this.#deliveryCount, this.#credit)
     for (const message of this.#resumed.splice(0, this.#credit)) this.#deliver(message, true)
     for (const message of this.#surplus.splice(0, this.#credit)) this.#deliver(message, false)
     this.#grant()
@@ -196,13 +218,7 @@ export class SendingLink extends Link implements DeliveringLink {
     const { selector, stream, isBrowser } = this.#resolved ?? {}
     const available =
       selector === undefined && stream === undefined && !isBrowser ? ready : undefined
-    const { handle } = this
-    const { session } = this
-    session.afterDeliveries(() => {
-      if (this.isGone) return
-      const told = { deliveryCount: this.#deliveryCount, linkCredit: this.#credit, available }
-      session.flow({ handle, ...told, drain })
-    })
+    this.tell({ deliveryCount: this.#deliveryCount, linkCredit: this.#credit, available, drain })
   }
 
   /** The queue may push what the client takes, which can be less than before. */
@@ -242,6 +258,10 @@ export class SendingLink extends Link implements DeliveringLink {
     this.#deliveryCount = (this.#deliveryCount + this.#credit) >>> 0
     this.#credit = 0
     this.#tell(true, ready)
+    this.#goOn()
+  }
+
+  #goOn(): void {
     const later = this.#later
     this.#later = undefined
     if (later !== undefined) this.flowed(later)
@@ -323,6 +343,7 @@ export class SendingLink extends Link implements DeliveringLink {
   }
 
   protected async ended({ isOrderly, isClosed }: End): Promise<void> {
+    if (this.#takingUp !== undefined) await this.#takingUp
     const consumer = this.#consumer
     if (this.#withheld.length > 0) consumer?.settle(this.#withheld.splice(0), outcomeOf(RELEASED))
     const isKept = !isClosed && this.#keptMs > 0

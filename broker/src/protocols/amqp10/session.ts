@@ -61,6 +61,8 @@ export class Session {
   readonly handleMax: number
   /** Ends of links by their handles, which are the client's own. */
   readonly links = new Map<number, Link>()
+  /** Links that the client has detached, until we have answered. */
+  readonly detaching = new Set<Link>()
   readonly unsettled = new PagedMap<Delivery>()
   #nextIncomingId: number
   /** Frames that the client may still send. */
@@ -361,7 +363,7 @@ export class Session {
   end(isOrderly: boolean): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    for (const link of [...this.links.values()]) link.lost(isOrderly)
+    for (const link of [...this.links.values(), ...this.detaching]) link.lost(isOrderly)
     for (const next of this.#waiting.takeAll()) this.#release(next)
     this.links.clear()
     this.unsettled.clear()

@@ -6,7 +6,7 @@ import type { Binding } from '../../core/exchanges/exchanges.ts'
 import { PUBLISHER_PROPERTY } from '../../core/queues/headers.ts'
 import type { KnownQueue, QueueLifetime } from '../../core/queues/queues.ts'
 import { mayBind, mayUseKey } from '../shared/exchange-rights.ts'
-import { addressOf, type Node, nodeAt, TOPICS, wantedBy } from './addresses.ts'
+import { addressOf, dynamicAt, type Node, nodeAt, TOPICS, wantedBy } from './addresses.ts'
 import type { Endpoint } from './endpoint.ts'
 import { Amqp10Error } from './errors.ts'
 import { filtersIn, quoted, type StreamPart, streamFiltersIn } from './filters.ts'
@@ -28,7 +28,7 @@ export interface ResolvedSource {
   /** The terminus as the client is told. */
   readonly terminus: CompositeOf<'source'>
   readonly isBrowser: boolean
-  /** The client only looks whether the subscription is there, to end it. */
+  /** The client only looks whether the subscription is there, until it gives credit. */
   readonly isLookup: boolean
   /** For the queue: what does not match stays there. */
   readonly selector: string | undefined
@@ -103,7 +103,14 @@ async function dynamicSource(
   await makeOwnQueue(endpoint, queue, { selector })
   return {
     queue,
-    terminus: { ...source, filter, address: { type: 'string', value: `/queues/${queue}` } },
+    terminus: {
+      ...source,
+      ...dynamicAt(`/queues/${queue}`),
+      filter,
+      distributionMode: 'move',
+      capabilities:
+        wantedBy(source.capabilities) === 'topic' ? ['temporary-queue'] : source.capabilities,
+    },
     isBrowser: false,
     isLookup: false,
     selector: undefined,
@@ -294,17 +301,17 @@ async function retire({ queues, tenant }: Endpoint, queue: string): Promise<void
   await queues.delete(queue, tenant, id)
 }
 
-/** A link without a source, by the name of a subscription: the client wants to end it. */
+/** A link without a source, by the name of a subscription: the client wants to end it, or to go on with it. */
 async function lookUp(
   endpoint: Endpoint,
   { linkName = '', desiredCapabilities = [] }: CompositeOf<'attach'>,
 ): Promise<ResolvedSource> {
   const isGlobal = desiredCapabilities.includes('global')
-  const isShared = desiredCapabilities.includes('shared')
-  const how = { isShared, isGlobal, isDurable: true }
+  const wantsShared = desiredCapabilities.includes('shared')
+  const how = { isShared: wantsShared, isGlobal, isDurable: true }
   const queue = subscriptionNameOf(endpoint, linkName, how)
   const known = endpoint.services.queues.get(queue, endpoint.tenant)
-  const key = known?.dialects[PROTOCOL]?.['key']
+  const { key, exchange = TOPICS, sharing } = known?.dialects[PROTOCOL] ?? {}
   if (
     known === undefined ||
     key === undefined ||
@@ -312,12 +319,16 @@ async function lookUp(
   ) {
     throw new Amqp10Error('amqp:not-found', `Unknown subscription link: ${linkName}`)
   }
-  checkOwner(endpoint, known)
+  const checkAccess = () => checkOwner(endpoint, known)
+  checkAccess()
+  const isShared = wantsShared || sharing === 'shared'
+  const path = [exchange, key].map(encodeURIComponent).join('/')
   return {
     queue,
+    checkAccess,
     terminus: {
       name: 'source',
-      address: { type: 'string', value: key },
+      address: { type: 'string', value: exchange === TOPICS ? key : `/exchanges/${path}` },
       durable: 2,
       expiryPolicy: 'never',
       capabilities: ['topic', ...(isShared ? ['shared'] : []), ...(isGlobal ? ['global'] : [])],

@@ -2,7 +2,15 @@
 import type { Routing } from '../../core/exchanges/exchanges.ts'
 import { mayPublish, mayUseKey, ownAddressIn } from '../shared/exchange-rights.ts'
 import { DIRECT_REPLIES } from '../shared/reply-to.ts'
-import { addressOf, type Node, nodeAt, TOPICS, type Wanted, wantedBy } from './addresses.ts'
+import {
+  addressOf,
+  dynamicAt,
+  type Node,
+  nodeAt,
+  TOPICS,
+  type Wanted,
+  wantedBy,
+} from './addresses.ts'
 import type { Place } from './annotations.ts'
 import type { Endpoint } from './endpoint.ts'
 import { Amqp10Error } from './errors.ts'
@@ -53,7 +61,7 @@ async function dynamicTarget(
   }
   const value = isTopic ? `/exchanges/${TOPICS}/${name}` : `/queues/${name}`
   return {
-    terminus: { ...target, address: { type: 'string', value } },
+    terminus: { ...target, ...dynamicAt(value) },
     node: isTopic ? { kind: 'topic', key: name } : { kind: 'queue', name, isMade: false },
     ownQueue: isTopic ? undefined : name,
   }

@@ -104,6 +104,11 @@ export class Transaction {
     throw new Amqp10Error('amqp:resource-limit-exceeded', TOO_LARGE)
   }
 
+  /** One of its messages was not taken, and a client that does not wait for each outcome must not commit the rest. */
+  spoil(reason: string): void {
+    this.#failure ??= new Amqp10Error('amqp:transaction:rollback', reason)
+  }
+
   #fail(condition: 'timeout' | 'rollback', reason: string): Amqp10Error {
     this.#failure ??= new Amqp10Error(`amqp:transaction:${condition}`, reason)
     this.rollBack()
@@ -187,9 +192,13 @@ export class Transactions {
     return transaction
   }
 
+  get(id: Buffer | undefined): Transaction | undefined {
+    return id?.length === 8 ? this.#open.get(id.readUInt32BE(4)) : undefined
+  }
+
   /** Throws Amqp10Error. */
   find(id: Buffer | undefined): Transaction {
-    const known = id?.length === 8 ? this.#open.get(id.readUInt32BE(4)) : undefined
+    const known = this.get(id)
     if (known !== undefined) return known
     throw new Amqp10Error('amqp:transaction:unknown-id', 'there is no such transaction')
   }

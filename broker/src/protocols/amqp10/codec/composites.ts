@@ -176,8 +176,11 @@ function typedValue(kind: Exclude<Kind, 'composite'>, value: unknown): Value {
       return { type: 'map', value: pairs }
     }
     case 'ulong':
-    case 'timestamp':
-      return { type: kind, value: BigInt(value as number) }
+    case 'timestamp': {
+      // A number rounds the highest values up, beyond their type.
+      const [whole, most] = [BigInt(value as number), 2n ** (kind === 'ulong' ? 64n : 63n) - 1n]
+      return { type: kind, value: whole > most ? most : whole }
+    }
     default:
       return { type: kind, value } as Value
   }

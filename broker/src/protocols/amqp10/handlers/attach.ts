@@ -3,6 +3,7 @@ import { addressOf } from '../addresses.ts'
 import { CoordinatingLink } from '../coordinating-link.ts'
 import { Amqp10Error } from '../errors.ts'
 import { frameWithin } from '../frames.ts'
+import { HANDLE_MAX } from '../limits.ts'
 import type { Link } from '../link.ts'
 import { MANAGEMENT, ManagementAnswers, ManagementRequests } from '../management/links.ts'
 import { type CompositeOf, Role } from '../packets.ts'
@@ -18,6 +19,9 @@ export function attachLink(session: Session, attach: CompositeOf<'attach'>): voi
   }
   if (handle > session.handleMax) {
     throw new Amqp10Error('amqp:connection:framing-error', `the handle ${handle} is too high`)
+  }
+  if (session.detaching.size > HANDLE_MAX + 1) {
+    throw new Amqp10Error('amqp:resource-limit-exceeded', 'too many links are being detached')
   }
   // Even a refusal has to repeat the name.
   const refusal = { name: 'attach', linkName, handle, role, initialDeliveryCount: 0 } as const

@@ -35,7 +35,8 @@ export function settleFor(session: Session, disposition: CompositeOf<'dispositio
   // Our word on the client's own messages holds: there is nothing to be settled twice.
   if (role !== Role.receiver) return
   // The client tells how far it is, and goes on.
-  const isOver = settled || (state !== undefined && state.name !== 'received')
+  const outcome = state?.name === 'transactionalState' ? state.outcome : state
+  const isOver = settled || (outcome !== undefined && outcome.name !== 'received')
   if (!isOver) return
   const deliveries = taken(session, first, last)
   const byLink = groupedByLink(deliveries)

@@ -43,8 +43,15 @@ export class ManagementAnswers extends Link {
   protected begin(): void {}
 
   protected flowed(flow: CompositeOf<'flow'>): void {
-    this.#credit = creditBy(flow, this.#deliveryCount)
+    this.#credit = creditBy(flow, this.#deliveryCount, this.#credit)
     this.#goOn()
+    const { drain = false, echo = false } = flow
+    if (drain) {
+      this.#deliveryCount = (this.#deliveryCount + this.#credit) >>> 0
+      this.#credit = 0
+    }
+    if (drain || echo)
+      this.tell({ deliveryCount: this.#deliveryCount, linkCredit: this.#credit, drain })
   }
 
   answer(message: Buffer): void {
@@ -70,7 +77,8 @@ export class ManagementAnswers extends Link {
       }
       this.#credit--
       const deliveryTag = Buffer.alloc(4)
-      deliveryTag.writeUInt32BE(this.#deliveryCount++)
+      deliveryTag.writeUInt32BE(this.#deliveryCount)
+      this.#deliveryCount = (this.#deliveryCount + 1) >>> 0
       this.session.deliver({ link: this, deliveryTag, pieces: [message], delivery: undefined })
     }
   }
@@ -96,9 +104,8 @@ export class ManagementRequests extends TakingLink {
       .then(() => this.#answer(message))
       .catch((error: unknown) => this.detach(error))
       .then(() => {
-        this.underWay--
-        if (!settled) this.session.accept(deliveryId)
-        this.refill()
+        if (!settled && !this.isCutOff) this.session.accept(deliveryId)
+        this.finished()
       })
   }
 
