@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import type { admin } from '@robust/proto'
 import type { BrokerConfig } from './broker-config.ts'
-import { changeResources, type ResourceChanges } from './cluster/change-resources.ts'
+import { changeResources, keepTrying, type ResourceChanges } from './cluster/change-resources.ts'
 import { ClusterAdministration, type SecurityOf } from './cluster/cluster-administration.ts'
 import type { MetadataCache } from './cluster/metadata-cache.ts'
 import type { PeerMesh } from './cluster/peer-mesh.ts'
@@ -53,6 +53,12 @@ function metadataOf(parts: ResourceChanges): Metadata {
       const version = await changeResources(parts, wire)
       if (version === undefined) throw new BrokerError('UNAVAILABLE', 'nothing was changed')
     },
+    edit: (now) =>
+      keepTrying(parts, 'it', () => {
+        const { value, ...key } = now()
+        const expectedVersion = resources.get(key.kind, key.tenant, key.name)?.version ?? 0
+        return [{ key, value: value && JSON.stringify(value), expectedVersion }]
+      }),
   }
 }
 

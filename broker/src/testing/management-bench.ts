@@ -46,6 +46,7 @@ export class ManagementBench {
         return known && entryOf(known)
       },
       list: (kind, tenant) => Array.from(resources.list(kind, tenant), entryOf),
+      edit: (now) => metadata.change([now()]),
       change: async (changes) => {
         for (const { kind, tenant, name, value } of changes) {
           // Nobody sweeps here: what is marked is gone at once.

@@ -344,7 +344,7 @@ const CHANGES: Readonly<Record<string, Verb>> = {
     ['username'],
     (given) =>
       `Clearing topic permissions for user "${at(given, 0)}" in vhost "${given.vhost}" ...`,
-    (ask, given) => ask('DELETE', ['topic-permissions', given.vhost, at(given, 0)]),
+    (ask, given) => ask('DELETE', ['topic-permissions', given.vhost, ...given.words.slice(0, 2)]),
   ),
   set_policy: {
     needs: POLICY,

@@ -455,3 +455,23 @@ test('a get takes no more messages than its answer has room for', async () => {
     expect((answered.body as unknown[]).length).toBe(count)
   }
 })
+
+test('a topic permission is cleared for one exchange', async () => {
+  const path = '/topic-permissions/shop/bob'
+  for (const exchange of ['one', 'two'])
+    await bench.ask('PUT', path, { body: { exchange, write: '^a', read: '^a' } })
+  await bench.ask('DELETE', `${path}/one`)
+  expect((await bench.ask('GET', path)).body).toMatchObject([{ exchange: 'two' }])
+})
+
+test.each([
+  ['a+b', 'a b', 'a%2Bb'],
+  ['~', '', '~'],
+])('the binding by %j stays when that by %j is deleted', async (stays, goes, key) => {
+  const queue = `alike-${stays.length}`
+  await bench.ask('PUT', `/queues/%2F/${queue}`, { body: {} })
+  const path = `/bindings/%2F/e/amq.direct/q/${queue}`
+  for (const routing_key of [stays, goes]) await bench.ask('POST', path, { body: { routing_key } })
+  await bench.ask('DELETE', `${path}/${key}`)
+  expect((await bench.ask('GET', path)).body).toMatchObject([{ routing_key: stays }])
+})

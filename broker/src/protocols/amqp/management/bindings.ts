@@ -74,11 +74,17 @@ function list(call: Call, isMeant: (binding: Placed) => boolean = () => true): P
   return listed(call, shownBindings(all.filter(isMeant)))
 }
 
+function kindOf(call: Call): 'queue' | 'exchange' {
+  const kind = call.param('kind')
+  if (kind !== 'q' && kind !== 'e') throw notFound()
+  return kind === 'q' ? 'queue' : 'exchange'
+}
+
 /** Between the exchange and the queue, or exchange, of the path. Throws HttpError. */
 function between(call: Call): Placed[] {
   const source = exchangeName(call.param('source'))
   const name = exchangeName(call.param('destination'))
-  const kind = call.param('kind') === 'q' ? 'queue' : 'exchange'
+  const kind = kindOf(call)
   const { exchanges, queues } = call.services.amqp
   const tenant = call.tenant()
   const isThere = (exchange: string) =>
@@ -96,11 +102,12 @@ function between(call: Call): Placed[] {
 function bindingAt(call: Call): Placed {
   const wanted = call.param('properties')
   // Clients encode the key in paths, or leave it as it is.
-  const isWanted = (binding: Placed) => {
-    const key = propertiesKey(binding)
-    return key === wanted || decodeURIComponent(key.replaceAll('+', ' ')) === wanted
-  }
-  const found = between(call).find(isWanted)
+  const all = between(call)
+  const found =
+    all.find((binding) => propertiesKey(binding) === wanted) ??
+    all.find(
+      (binding) => decodeURIComponent(propertiesKey(binding).replaceAll('+', ' ')) === wanted,
+    )
   if (found === undefined) throw notFound()
   return found
 }
@@ -135,14 +142,16 @@ async function unbind(call: Call): Promise<void> {
 
 async function post(call: Call): Promise<Reply> {
   const [source, destination] = [call.param('source'), call.param('destination')]
-  const [kind, routingKey] = [call.param('kind'), String(call.body['routing_key'] ?? '')]
+  const routingKey = String(call.body['routing_key'] ?? '')
   const given = call.object('arguments')
-  const to = { kind: kind === 'q' ? 'queue' : 'exchange', name: exchangeName(destination) } as const
+  const to = { kind: kindOf(call), name: exchangeName(destination) }
   const binding = { source: exchangeName(source), destination: to, routingKey, arguments: given }
   await call.asClient((client) => bind(client, binding))
   const key = propertiesKey({ routingKey, arguments: given as Binding['arguments'] })
-  const place = [call.param('vhost'), 'e', source, kind, destination, key].map(encodeURIComponent)
-  return new Reply(201, undefined, { location: `/api/bindings/${place.join('/')}` })
+  // Clients take the key from the second part of RabbitMQ's relative location.
+  return new Reply(201, undefined, {
+    location: [destination, key].map(encodeURIComponent).join('/'),
+  })
 }
 
 const PAIR = '/bindings/:vhost/e/:source/:kind/:destination'

@@ -22,10 +22,12 @@ export function describeLimits(call: Call): readonly JsonObject[] {
 /** Changes the named limits only. A negative number lifts a limit, as in RabbitMQ. Rejects with BrokerError. */
 export async function changeLimits(call: Call, tenant: string, changes: JsonObject): Promise<void> {
   const { metadata } = call.services
-  const all = Object.entries({ ...limitsOf(call, tenant), ...changes })
-  const limits = Object.fromEntries(all.filter(([, most]) => !(Number(most) < 0)))
-  const value = { ...metadata.get(TENANT, '', tenant)?.value, limits }
-  await metadata.change([{ kind: TENANT, tenant: '', name: tenant, value }])
+  await metadata.edit(() => {
+    const all = Object.entries({ ...limitsOf(call, tenant), ...changes })
+    const limits = Object.fromEntries(all.filter(([, most]) => !(Number(most) < 0)))
+    const value = { ...metadata.get(TENANT, '', tenant)?.value, limits }
+    return { kind: TENANT, tenant: '', name: tenant, value }
+  })
 }
 
 async function change(call: Call, most: unknown): Promise<unknown> {

@@ -27,6 +27,8 @@ export interface Metadata extends Attributable<Metadata> {
   list(kind: string, tenant?: string): readonly Entry[]
   /** All or none. Resolves when every broker knows. */
   change(changes: readonly EntryChange[]): Promise<void>
+  /** Does the same for a change that builds on what is there: `now` runs again when somebody else was first. */
+  edit(now: () => EntryChange): Promise<void>
 }
 
 export interface NodeSummary {

@@ -33,12 +33,13 @@ export function topicPermissionChange(
     ...exchangesOf(metadata.get(TOPIC_PERMISSION, tenant, user)),
   }
   for (const given of all) {
-    const exchange = String(given['exchange'] ?? '')
     const [write = '', read = ''] = ['write', 'read'].map((right) => {
       const pattern = given[right]
       if (typeof pattern === 'string' && namePattern(pattern) !== undefined) return pattern
       throw badRequest(`${right} is no regular expression of RE2: ${JSON.stringify(pattern)}`)
     })
+    const { exchange } = given
+    if (typeof exchange !== 'string') throw badRequest('exchange is no text')
     exchanges[exchange] = { write, read }
   }
   return { kind: TOPIC_PERMISSION, tenant, name: user, value: { exchanges } }
@@ -67,13 +68,23 @@ async function put(call: Call): Promise<unknown> {
     throw badRequest('vhost_or_user_not_found')
   }
   const isNew = metadata.get(TOPIC_PERMISSION, tenant, user) === undefined
-  await metadata.change([topicPermissionChange(metadata, { tenant, user }, [call.body])])
+  await metadata.edit(() => topicPermissionChange(metadata, { tenant, user }, [call.body]))
   return isNew ? CREATED : DONE
 }
 
 async function remove(call: Call): Promise<unknown> {
   const { tenant, name } = entryAt(call)
   await call.services.metadata.change([{ kind: TOPIC_PERMISSION, tenant, name, value: undefined }])
+  return DONE
+}
+
+async function removeOne(call: Call): Promise<unknown> {
+  await call.services.metadata.edit(() => {
+    const { tenant, name } = entryAt(call)
+    const { [call.param('exchange')]: _, ...exchanges } = exchangesOf(entryAt(call))
+    const value = Object.keys(exchanges).length === 0 ? undefined : { exchanges }
+    return { kind: TOPIC_PERMISSION, tenant, name, value }
+  })
   return DONE
 }
 
@@ -95,4 +106,5 @@ export const TOPIC_PERMISSION_ROUTES: readonly Route[] = [
   },
   { method: 'PUT', path: ONE, needs: 'administrator', run: put },
   { method: 'DELETE', path: ONE, needs: 'administrator', run: remove },
+  { method: 'DELETE', path: `${ONE}/:exchange`, needs: 'administrator', run: removeOne },
 ]

@@ -80,7 +80,7 @@ async function putTenant(call: Call, virtualHost: string, given: TenantSettings)
   const change = tenantChange(call, virtualHost, given)
   const isNew =
     change.name !== DEFAULT_TENANT && metadata.get(TENANT, '', change.name) === undefined
-  await metadata.change([change])
+  await metadata.edit(() => tenantChange(call, virtualHost, given))
   return isNew
 }
 
