@@ -220,7 +220,8 @@ function tlsOf(values: Flags, protocols: ProtocolFlags): TlsOptions | undefined 
   }
   if (certificate === undefined || key === undefined) {
     const isAsked = LISTENERS.some(({ flag, tls }) => tls && protocols[flag] !== undefined)
-    if (isAsked || values['http-tls'] === true) {
+    const more = ['http-tls', 'tls-client-ca', 'tls-client-required', 'tls-names'] as const
+    if (isAsked || more.some((flag) => values[flag])) {
       throw new ConfigError('TLS needs --tls-cert and --tls-key')
     }
     return undefined

@@ -1,5 +1,5 @@
 /** `robust backup ...`: the names and flags of its commands. What they do is in commands/. */
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { integer, type Wiring, withCommon, withShape } from './cluster-commands.ts'
 import type { CreateOptions } from './commands/backup-create.ts'
 import type { RestoreOptions } from './commands/backup-restore.ts'
@@ -21,9 +21,11 @@ export function addBackupCommands(program: Command, { act }: Wiring): void {
     )
   withShape(withCommon(backup.command('restore <file>')))
     .description('start a cluster from a backup: a new one, or in the place of an empty one')
-    .option(
-      '--metadata <file>',
-      'start nothing: fill --storage, and write the file for placement start --restore',
+    .addOption(
+      new Option(
+        '--metadata <file>',
+        'start nothing: fill --storage, and write the file for placement start --restore',
+      ).conflicts(['nodes', 'placement', 'data', 'portOffset', 'preset', 'breakable', 'set']),
     )
     .option(
       '--rate <MB/s>',

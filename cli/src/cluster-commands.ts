@@ -44,6 +44,7 @@ function addUp(cluster: Command, { act }: Wiring): void {
   withShape(withCommon(cluster.command('up')))
     .description('start a cluster, or what is missing of it; returns when it is ready')
     .option('--shards <count>', 'shards of the cluster, fixed for ever (64)', integer(1, 16_384))
+    .option('--unset <setting>', 'ROLE.FLAG of an earlier --set, may be repeated', collect)
     .option('--foreground', 'stay; Ctrl-C takes the cluster down')
     .action((options: UpOptions & Common) =>
       act(options, async (context) => {

@@ -1,6 +1,6 @@
 /** `robust context ...` and `robust cluster token ...`: clusters on several machines. What they do is in commands/. */
 import { type Command, Option } from 'commander'
-import { duration, type Wiring, withOutput } from './cluster-commands.ts'
+import { duration, type Wiring, withCommon, withOutput } from './cluster-commands.ts'
 import type { AddContextOptions } from './commands/context.ts'
 import type { TokenOptions } from './commands/token.ts'
 import { withPlacement } from './config-commands.ts'
@@ -52,7 +52,7 @@ export function addContextCommands(program: Command, { act }: Wiring): void {
 
 export function addTokenCommands(cluster: Command, { act }: Wiring): void {
   const token = cluster.command('token').description('invitations for processes of other machines')
-  withPlacement(withOutput(token.command('create')))
+  withPlacement(withCommon(token.command('create')))
     .description('print a token by which one process joins, once')
     .addOption(
       new Option('--role <role>', 'what it may be')

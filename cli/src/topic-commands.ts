@@ -39,7 +39,7 @@ function addLooks(topic: Command, { act }: Wiring): void {
     .option('--partition <number>', 'only this one (all)', integer(0, 9_999))
     .option('--from <offset>', 'in each partition (0)', integer(0, Number.MAX_SAFE_INTEGER))
     .option('--max <count>', 'records (100)', integer(1, 10_000))
-    .option('-f, --follow', 'the newest ones, then each as it comes, until Ctrl-C')
+    .option('-f, --follow', 'the newest ones, then each as it comes, until Ctrl-C or --max')
     .action((name: string, options: Options & ReadOptions) =>
       act(options, async (context) => {
         const { topicRead } = await import('./commands/topic-read.ts')

@@ -7,15 +7,16 @@ export const PACKET_BYTES_LIMIT = 48 * 1024 ** 2
 export const LIMIT_SETTINGS = {
   'limits.client-bytes-per-second': integer('broker', [1, 1_000_000_000, null], {
     unit: 'bytes/s',
-    description: 'that one client sends; it is read slower; unset: no limit',
+    description: 'that one MQTT client sends; it is read slower; unset: no limit',
   }),
   'limits.client-messages-per-second': integer('broker', [1, 10_000_000, null], {
     unit: 'messages/s',
-    description: 'that one client publishes; it is read slower; unset: no limit',
+    description: 'that one MQTT client publishes; it is read slower; unset: no limit',
   }),
   'limits.client-unsent-bytes': integer('broker', [65_536, 1024 ** 3, 8 * 1024 ** 2], {
     unit: 'bytes',
-    description: 'that wait for the socket of a client; above it QoS 0 messages to it are dropped',
+    description:
+      'that wait for the socket of an MQTT client; above it QoS 0 messages to it are dropped',
   }),
   'limits.client-waiting-bytes': integer('broker', [65_536, 16 * 1024 ** 3, 64 * 1024 ** 2], {
     unit: 'bytes',
@@ -37,11 +38,11 @@ export const LIMIT_SETTINGS = {
     default: 'slow',
     role: 'broker',
     description:
-      'what becomes of a client that sends more than a rate allows: it is read slower, or disconnected',
+      'what becomes of an MQTT client that sends more than a rate allows: it is read slower, or disconnected',
   },
   'limits.listener-bytes-per-second': integer('broker', [1, 1_000_000_000, null], {
     unit: 'bytes/s',
-    description: 'that come by one listener of a broker, such as mqtts; unset: no limit',
+    description: 'that come by one MQTT listener of a broker, such as mqtts; unset: no limit',
   }),
   'limits.listener-connections-per-second': integer('broker', [1, 10_000_000, null], {
     unit: 'connections/s',
@@ -49,7 +50,7 @@ export const LIMIT_SETTINGS = {
   }),
   'limits.listener-messages-per-second': integer('broker', [1, 10_000_000, null], {
     unit: 'messages/s',
-    description: 'that come by one listener of a broker; unset: no limit',
+    description: 'that come by one MQTT listener of a broker; unset: no limit',
   }),
   'limits.memory-bytes': integer('broker', [64 * 1024 ** 2, 1024 ** 4, null], {
     unit: 'bytes',
@@ -59,11 +60,12 @@ export const LIMIT_SETTINGS = {
   }),
   'limits.packet-bytes': integer('broker', [1_024, PACKET_BYTES_LIMIT, null], {
     unit: 'bytes',
-    description: 'largest packet, for connections made from then on; unset: --packet-bytes-max',
+    description:
+      'largest MQTT packet, for connections made from then on; unset: --packet-bytes-max',
   }),
   'limits.user-bytes-per-second': integer('broker', [1, 1_000_000_000, null], {
     unit: 'bytes/s',
-    description: 'that all clients of a user send to one broker; unset: no limit',
+    description: 'that all MQTT clients of a user send to one broker; unset: no limit',
   }),
   'limits.user-connections-max': integer('broker', [1, 10_000_000, null], {
     unit: 'connections',
@@ -75,6 +77,6 @@ export const LIMIT_SETTINGS = {
   }),
   'limits.user-messages-per-second': integer('broker', [1, 10_000_000, null], {
     unit: 'messages/s',
-    description: 'that all clients of a user publish to one broker; unset: no limit',
+    description: 'that all MQTT clients of a user publish to one broker; unset: no limit',
   }),
 } as const satisfies Record<string, SettingSchema>

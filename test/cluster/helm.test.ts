@@ -67,6 +67,10 @@ describe.skipIf(helm === undefined)('the Helm chart', () => {
     })
   })
 
+  test('probes brokers over TLS when they speak it', () => {
+    expect(run('template', 'mq', '--set=broker.args={--http-tls}').match(/HTTPS/g)).toHaveLength(3)
+  })
+
   test('takes Redis for the storage node, and mutual TLS', () => {
     const { storage, broker = [] } = render(
       'storage.url=redis://redis:6379',

@@ -64,6 +64,8 @@ export function registerGroups(app: FastifyInstance, { groups, record }: Console
     async (request) => {
       const { name } = request.params
       const { isPreview, ...where } = request.body
+      if ((where.to === 'time') !== (where.timeMs !== undefined))
+        throw new ProblemError('bad-request', 'timeMs and "to": "time" go together')
       const items = await soughtOffsets(groups, await existing(groups, name), where)
       if (!isPreview) {
         await groups.seek(

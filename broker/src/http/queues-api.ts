@@ -5,6 +5,7 @@ import type { FastifyInstance } from 'fastify'
 import { type Asked, described, paged, pageOf, require } from './described.ts'
 import { actorOf, requireReader, visitorOf } from './gate.ts'
 import type { ConsolePort } from './ports.ts'
+import { ProblemError } from './problem.ts'
 import { namedBy } from './schemas.ts'
 import { base64, shownHeaders } from './shown-message.ts'
 
@@ -60,10 +61,11 @@ function registerDefinitions(app: FastifyInstance, port: ConsolePort): void {
         letters === undefined
           ? {}
           : { 'dead-letter-queue': JSON.stringify(letters), 'deliveries-max': '5' }
-      await calls.createQueue(
+      const { existed } = await calls.createQueue(
         { tenant: TENANT, name, config, bindings: { filters } },
         actorOf(request),
       )
+      if (existed) throw new ProblemError('refused', `queue ${name} exists already`)
       const { user } = visitorOf(request)
       port.record(name, `${user} created queue ${name}`)
       return reply.code(204).send()

@@ -53,6 +53,8 @@ export function registerSettings(app: FastifyInstance, port: ConsolePort): void 
       const { value } = request.body
       const refusal = refusalOfSetting(name, value)
       if (refusal !== undefined) throw new ProblemError('bad-request', refusal)
+      if (typeof value === 'string' && /:\*{3}@|=\*{3}(&|$)/.test(value))
+        throw new ProblemError('bad-request', '*** hides a secret: write the secret in its place')
       await port.change([{ kind: 'setting', name, value }], actorOf(request))
       return reply.code(204).send()
     },

@@ -65,6 +65,8 @@ export interface ClusterState {
   readonly isElsewhere?: boolean
   /** All of its nodes are the one process of `robust server start`. */
   readonly isServer?: boolean
+  /** That process's flags beside name, data and offset. */
+  readonly serverFlags?: readonly string[]
   /** Nodes, and commands, prove to each other who they are. */
   readonly internalTls?: boolean
   /** `ROLE.FLAG=VALUE[@NODE]`, as given. */

@@ -88,10 +88,15 @@ export function refuseStopped(state: ClusterState): void {
 }
 
 /** The command that starts it again. */
-export function startWords({ isServer, name, portOffset, dataDir }: ClusterState): string {
+export function startWords(state: ClusterState): string {
+  const { isServer, name, portOffset, dataDir, serverFlags = [] } = state
   if (isServer !== true) return name === defaultCluster ? 'cluster up' : `cluster up --name ${name}`
   const offset = portOffset === 0 ? '' : ` --port-offset ${portOffset}`
-  return `server start --name ${name} --data ${dataDir}${offset}`
+  return `server start --name ${name} --data ${[dataDir, ...serverFlags].map(quoted).join(' ')}${offset}`
+}
+
+function quoted(word: string): string {
+  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
 export { who } from '../operator.ts'

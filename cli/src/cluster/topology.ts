@@ -54,6 +54,13 @@ export function parseSetting(text: string): Setting {
   return { role: role as Setting['role'], flag, value, ...(node !== undefined && { node }) }
 }
 
+export function isFor(
+  setting: Setting,
+  { role, name }: Pick<NodeRecord, 'role' | 'name'>,
+): boolean {
+  return setting.role === role && (setting.node ?? name) === name
+}
+
 const flagsOfPlan: Readonly<Record<Setting['role'], readonly string[]>> = {
   placement: [
     'node-id',
@@ -156,8 +163,8 @@ export function brokerNode(
   { number, placement }: { number: number; placement: number },
 ): NodeRecord {
   const name = `broker-${number}`
-  const secure = plan.settings.map(parseSetting).some(({ role, flag }) => {
-    return role === 'broker' && flag === 'tls-cert'
+  const secure = plan.settings.map(parseSetting).some((setting) => {
+    return setting.flag === 'tls-cert' && isFor(setting, { role: 'broker', name })
   })
   const open = LISTENERS.filter(({ tls }) => secure || !tls).map(
     ({ name: listener, flag, port }) => {
@@ -304,8 +311,7 @@ function node(
     flags['internal-tls'] = certificatesOf(plan, name)
   }
   for (const setting of plan.settings.map(parseSetting)) {
-    const meant = setting.role === role && (setting.node ?? name) === name
-    if (meant) flags[setting.flag] = setting.value
+    if (isFor(setting, parts)) flags[setting.flag] = setting.value
   }
   return {
     name,

@@ -17,14 +17,14 @@ import { placementOf } from '../cluster/launch.ts'
 import { requireLeader } from '../cluster/leader.ts'
 import { nodeState } from '../cluster/nodes.ts'
 import { type ClusterState, nodesOf } from '../cluster/state.ts'
-import { isShared, storageFor } from '../cluster/topology.ts'
+import { isShared, storageFor, strictUrl } from '../cluster/topology.ts'
 import { type Context, nameToStart, requireOwnNodes, throwIfInterrupted } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { writeWhole } from '../replaced-file.ts'
 import { Pace } from './backup-borrower.ts'
 import { clusterDown } from './cluster-down.ts'
-import type { AskedCluster } from './cluster-plan.ts'
+import { type AskedCluster, asStrict } from './cluster-plan.ts'
 import { clusterUp, type UpOptions } from './cluster-up.ts'
 import { asStorageFailure, withStorage } from './storage-open.ts'
 
@@ -50,11 +50,22 @@ export async function backupRestore(
   output.progress(`checking ${file} ...`)
   const backup = { file, rate: options.rate, ...(await inspect(context, file, options.rate)) }
   if (options.metadata !== undefined) {
-    return unpack(context, backup, { url: options.storage, metadata: options.metadata })
+    const { storage, durability } = options
+    const url =
+      durability === 'strict' && storage && isShared(storage) ? strictUrl(storage) : storage
+    return unpack(context, backup, { url, metadata: options.metadata })
   }
   const name = nameToStart(context, options.name)
-  const before = store.read(name) && (await removeEmpty(context, name))
-  const asked = { ...before, ...options, name, shards: backup.shards.length }
+  const known = store.read(name)
+  const before = known && (await removeEmpty(context, name))
+  const set = [...(before?.set ?? []), ...(options.set ?? [])]
+  const asked = {
+    ...before,
+    ...(known ? asStrict(options, known) : options),
+    set,
+    name,
+    shards: backup.shards.length,
+  }
   return clusterUp(context, asked, async (state) => {
     await fillCluster(context, backup, state)
     if (format !== 'json') output.print(`restored ${file}, as of ${backup.time}\n`)

@@ -169,6 +169,9 @@ function definitionOf(url: string, options: BridgeOptions) {
   const { user, ca, insecure, clientId, keepAlive } = options
   const protocol = PROTOCOLS[options.protocol ?? '5']
   if (protocol === undefined) throw usageError(`--protocol ${options.protocol} is not 5 or 3.1.1`)
+  if ((ca !== undefined || insecure === true) && !url.startsWith('mqtts:')) {
+    throw usageError('--ca and --insecure are for TLS', 'mqtts://HOST')
+  }
   const incoming = (options.in ?? []).map(ruleOf)
   const out = (options.out ?? []).map(ruleOf)
   if (incoming.length + out.length === 0) {

@@ -119,3 +119,45 @@ describe('planCluster', () => {
     expect(planCluster(asked, { ...place, known }).state).toEqual(known)
   })
 })
+
+describe('settings', () => {
+  const again = (known: ClusterState, asked: AskedCluster) =>
+    planCluster(asked, { ...place, known })
+  const isStrict = ({ nodes }: ClusterState) =>
+    nodes.some(({ args }) => /durability.strict/.test(args.join(' ')))
+  const STORAGES = ['leveldb:/a', 'redis://a:1', 'redis://b:1?prefix=x']
+
+  test.each(STORAGES)('strict on %s holds on any storage, until it is turned off', (first) => {
+    const known = planNew({ storage: first, durability: 'strict' })
+    for (const storage of STORAGES) {
+      const { state } = again(known, { storage })
+      const lenient = again(state, { durability: 'as-configured' }).state
+      expect([isStrict(state), isStrict(lenient), lenient.storageUrl]).toEqual([
+        true,
+        false,
+        storage,
+      ])
+    }
+  })
+
+  test('stay until they are unset, and one that accepts loss says so each time', () => {
+    const known = planNew({ set: ['storage.accept-data-loss='] })
+    expect(again(known, {}).notes.join()).toContain('--unset storage.accept-data-loss')
+    expect(again(known, { unset: ['storage.accept-data-loss'] })).toMatchObject({
+      state: { settings: [] },
+      notes: [],
+    })
+  })
+
+  test('that change nothing are named', () => {
+    const asked = { set: ['broker.log-level=debug@broker-9'], unset: ['broker.nothing'] }
+    expect(again(planNew({}), asked).notes).toHaveLength(2)
+  })
+
+  test('give one broker a certificate by its absolute path, and the others no TLS port', () => {
+    const { nodes } = planNew({ set: ['broker.tls-cert=c.pem@broker-2'] })
+    expect(nodes.filter(({ ports }) => 'mqtts' in ports)).toMatchObject([
+      { name: 'broker-2', args: expect.arrayContaining([`${process.cwd()}/c.pem`]) },
+    ])
+  })
+})

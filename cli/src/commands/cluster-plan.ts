@@ -4,9 +4,11 @@ import { join, resolve } from 'node:path'
 import { type ClusterState, type NodeRecord, nodesOf } from '../cluster/state.ts'
 import {
   type ClusterPlan,
+  isFor,
   isShared,
   joinedCount,
   numberOf,
+  parseSetting,
   planNodes,
   strictUrl,
   withoutPassword,
@@ -27,6 +29,8 @@ export interface AskedCluster {
   readonly shards?: number
   readonly preset?: string
   readonly set?: readonly string[]
+  /** ROLE.FLAG */
+  readonly unset?: readonly string[]
   readonly breakable?: boolean
   readonly internalTls?: boolean
 }
@@ -38,13 +42,46 @@ export interface Planned {
 }
 
 const HOST = '127.0.0.1'
+const STRICT = 'storage.durability=strict'
+const ACCEPTS_LOSS = 'storage.accept-data-loss'
+const PATH_FLAGS = /^(config|restore|internal-tls|mqtt-socket|tls-(cert|key|names|client-ca))$/
 
 export function planCluster(
   asked: AskedCluster,
   place: { name: string; folder: string; known: ClusterState | undefined },
 ): Planned {
   const { name, folder, known } = place
-  return known === undefined ? planNew(asked, { name, folder }) : converge(asked, known)
+  const { state, notes } =
+    known === undefined ? planNew(asked, { name, folder }) : converge(asStrict(asked, known), known)
+  const idle = (asked.set ?? [])
+    .filter((text) => !state.nodes.some((node) => isFor(parseSetting(text), node)))
+    .map((text) => `--set ${keyOf(text)} is for no node that ${name} has now`)
+  const unknown = (asked.unset ?? [])
+    .filter((key) => !known?.settings.some((text) => keyOf(text) === key))
+    .map((key) => `--unset ${key}: it is not set`)
+  const risky = state.settings.some((text) => keyOf(text) === ACCEPTS_LOSS)
+    ? [`storage accepts lost data at every start, until --unset ${ACCEPTS_LOSS}`]
+    : []
+  return { state, notes: [...notes, ...idle, ...unknown, ...risky] }
+}
+
+function keyOf(setting: string): string {
+  return setting.replace(/=.*/, '')
+}
+
+/** A strict cluster stays strict on another storage. */
+export function asStrict<A extends AskedCluster>(
+  asked: A,
+  { storageUrl, settings }: Pick<ClusterState, 'storageUrl' | 'settings'>,
+): A {
+  const wasStrict = isShared(storageUrl)
+    ? lenientUrl(storageUrl) !== storageUrl
+    : settings.includes(STRICT)
+  return wasStrict && asked.storage !== undefined ? { durability: 'strict', ...asked } : asked
+}
+
+function lenientUrl(url: string): string {
+  return url.replace(/(?<=[?&])durability=strict&|[?&]durability=strict$/, '')
 }
 
 function planNew(asked: AskedCluster, { name, folder }: { name: string; folder: string }): Planned {
@@ -78,7 +115,8 @@ function planNew(asked: AskedCluster, { name, folder }: { name: string; folder: 
 function converge(asked: AskedCluster, known: ClusterState): Planned {
   refuseOther(asked, known)
   const { storageUrl, settings: more } = storageOf(asked, known.storageUrl)
-  const settings = [...known.settings, ...more]
+  const unset = [...(asked.unset ?? []), ...(asked.durability === undefined ? [] : [keyOf(STRICT)])]
+  const settings = [...known.settings.filter((text) => !unset.includes(keyOf(text))), ...more]
   const present = Math.max(0, ...nodesOf(known, 'broker').map(({ name }) => numberOf(name)))
   const brokers = Math.max(present, asked.nodes ?? 0)
   const breakable = asked.breakable === true && { breakable: true }
@@ -88,7 +126,7 @@ function converge(asked: AskedCluster, known: ClusterState): Planned {
   const counts = { placement: nodesOf(known, 'placement').length, joined, brokers }
   const nodes = planNodes(plan, counts).map((node) => withProcessOf(known, node))
   const notes: string[] = []
-  if (storageUrl !== known.storageUrl) {
+  if (lenientUrl(storageUrl) !== lenientUrl(known.storageUrl)) {
     notes.push(
       `storage is ${withoutPassword(storageUrl)} from now on; what is in ${withoutPassword(known.storageUrl)} is moved by robust storage export and import only`,
     )
@@ -178,13 +216,22 @@ function parsePlacement(text: string): { count: number; external: readonly strin
 
 /** Strictness is passed to whoever opens the storage: to our node by a flag, to brokers in the URL. */
 function storageOf(
-  { storage, durability, set = [] }: AskedCluster,
+  { storage, durability, set: given = [] }: AskedCluster,
   otherwise: string,
 ): Pick<ClusterPlan, 'storageUrl' | 'settings'> {
   const storageUrl = parseStorage(storage ?? otherwise)
+  const set = given.map(withAbsolutePath)
+  if (durability === 'as-configured') return { storageUrl: lenientUrl(storageUrl), settings: set }
   if (durability !== 'strict') return { storageUrl, settings: set }
   if (isShared(storageUrl)) return { storageUrl: strictUrl(storageUrl), settings: set }
-  return { storageUrl, settings: ['storage.durability=strict', ...set] }
+  return { storageUrl, settings: [STRICT, ...set] }
+}
+
+/** The node runs in another folder. */
+function withAbsolutePath(text: string): string {
+  const { role, flag, value, node } = parseSetting(text)
+  if (!PATH_FLAGS.test(flag)) return text
+  return `${role}.${flag}=${resolve(value)}${node === undefined ? '' : `@${node}`}`
 }
 
 /** Paths become absolute: the node runs in another folder. */

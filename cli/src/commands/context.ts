@@ -18,6 +18,7 @@ import { exitCodes } from '../exit-codes.ts'
 import { actFor } from '../operator.ts'
 import { tableFor } from '../output.ts'
 import { enrollBy } from './joining.ts'
+import { done } from './queue.ts'
 
 export interface AddContextOptions {
   /** Folder of an operator's certificates. */
@@ -37,7 +38,7 @@ export async function addContext(
   { name, addresses: given }: { readonly name: string; readonly addresses: string | undefined },
   options: AddContextOptions,
 ): Promise<number> {
-  const { store, output } = context
+  const { store } = context
   clusterName(context, name)
   const before = store.read(name)
   if (before !== undefined && before.isElsewhere !== true) {
@@ -70,10 +71,15 @@ export async function addContext(
   })
   // All members, so that commands work when the one that was named is away.
   const members = found.members.map(({ address }) => address)
-  store.write({ ...state, clusterId: found.clusterId, externalPlacement: members })
+  const kept = before?.clusterId === found.clusterId ? before.storageUrl : ''
+  store.write({
+    ...state,
+    storageUrl: options.storage ?? kept,
+    clusterId: found.clusterId,
+    externalPlacement: members,
+  })
   store.select(name)
-  output.print(`${name} is the current cluster: ${members.join(', ')}`)
-  return exitCodes.ok
+  return done(context, { name, members }, `${name} is the current cluster: ${members.join(', ')}`)
 }
 
 /** A cluster of this machine has made some for its operator. */
@@ -143,8 +149,7 @@ async function lookAt(addresses: readonly string[]): Promise<placement.StatusRep
 export function useContext(context: Context, name: string): number {
   requireCluster(context, name)
   context.store.select(name)
-  context.output.print(`${name} is the current cluster`)
-  return exitCodes.ok
+  return done(context, { name }, `${name} is the current cluster`)
 }
 
 export function listContexts({ store, output, format }: Context): number {
@@ -165,13 +170,12 @@ export function listContexts({ store, output, format }: Context): number {
 }
 
 export function removeContext(context: Context, name: string): number {
-  const { store, output } = context
+  const { store } = context
   const state = requireCluster(context, name)
   if (state.isElsewhere !== true) {
     throw usageError(`${name} runs on this machine`, `robust cluster down --purge --name ${name}`)
   }
   rmSync(store.folder(name), { recursive: true, force: true })
   if (store.current === name) store.select(undefined)
-  output.print(`${name} is forgotten here; the cluster goes on`)
-  return exitCodes.ok
+  return done(context, { name, deleted: true }, `${name} is forgotten here; the cluster goes on`)
 }

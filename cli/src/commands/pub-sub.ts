@@ -54,6 +54,12 @@ export async function publish(
   const { retain = false, count = 1, as } = options
   checkName(address, 'address', options)
   if (retain && as !== 'mqtt') throw usageError(`--as ${as} cannot retain a message`, '--as mqtt')
+  if (text === undefined && options.user !== undefined && options.passwordFile === undefined) {
+    throw usageError(
+      'the standard input has the messages, so it cannot have the password',
+      '--password-file FILE',
+    )
+  }
   const headers = Object.fromEntries((options.header ?? []).map(headerOf))
   const traceId = options.trace === true ? randomBytes(16).toString('hex') : undefined
   if (traceId !== undefined) {
@@ -64,13 +70,15 @@ export async function publish(
   const client = await connect(context, options)
   let sent = 0
   const send = async (line: string): Promise<void> => {
-    await client.publish({ address, payload: Buffer.from(line), retain, headers })
-    sent++
+    for (let at = 0; at < count; at++) {
+      await client.publish({ address, payload: Buffer.from(line), retain, headers })
+      sent++
+    }
   }
   try {
     if (text === undefined) {
       for await (const line of createInterface({ input: process.stdin })) await send(line)
-    } else for (let at = 0; at < count; at++) await send(text)
+    } else await send(text)
   } finally {
     await client.close()
   }
@@ -142,6 +150,8 @@ export async function connect(context: Context, options: MessageOptions): Promis
 }
 
 async function credentialsOf({ user, passwordFile }: MessageOptions) {
+  if (user === undefined && passwordFile !== undefined)
+    throw usageError('--password-file needs --user')
   return user === undefined ? undefined : { user, password: await readSecret(passwordFile) }
 }
 

@@ -9,6 +9,7 @@ import { patiently } from '../patience.ts'
 import {
   acknowledgeInQueue,
   cancelRedrive,
+  describeQueue,
   listRedrives,
   type NamedQueue,
   peekQueue,
@@ -58,7 +59,10 @@ export async function queueSend(
     name: header,
     value: Buffer.from(value),
   }))
-  const sent = await sendToQueue(at(context, name, options), { values, headers })
+  if (options.id !== undefined && messages.length > 1) throw usageError('--id names one message')
+  const queue = at(context, name, options)
+  await warnOfIdleFlags(context, queue, options)
+  const sent = await sendToQueue(queue, { values, headers })
   const full = sent.filter(({ kind }) => kind === 'full').length
   if (full > 0) {
     throw new CliError('QUEUE_FULL', {
@@ -71,6 +75,19 @@ export async function queueSend(
   if (format === 'json') output.json(sent)
   else for (const { messageId, kind } of sent) output.print(`${messageId}\t${kind}`)
   return exitCodes.ok
+}
+
+async function warnOfIdleFlags(
+  { output }: Context,
+  queue: NamedQueue,
+  { id, priority }: SendOptions,
+): Promise<void> {
+  if (id === undefined && priority === undefined) return
+  const { config } = await describeQueue(queue)
+  if (id !== undefined && config['deduplication-ms'] === '0')
+    output.warn(`--id has no effect: queue ${queue.name} has deduplication-ms 0`)
+  if (priority !== undefined && config['priorities'] === '1')
+    output.warn(`--priority has no effect: queue ${queue.name} has priorities 1`)
 }
 
 export async function queueReceive(
@@ -91,15 +108,17 @@ export async function queueReceive(
 async function followQueue(
   context: Context,
   queue: NamedQueue,
-  { lease: leaseMs, keep = false }: ReceiveOptions,
+  { lease: leaseMs, keep = false, max = Number.POSITIVE_INFINITY, wait }: ReceiveOptions,
 ): Promise<number> {
   const { output, format, signal } = context
+  if (wait !== undefined) throw usageError('--follow waits without an end, so it takes no --wait')
   const ended = aborted(signal)
-  while (!signal.aborted) {
-    const asked = { max: FOLLOW_MAX, waitMs: FOLLOW_WAIT_MS, leaseMs }
+  for (let left = max; left > 0 && !signal.aborted; ) {
+    const asked = { max: Math.min(left, FOLLOW_MAX), waitMs: FOLLOW_WAIT_MS, leaseMs }
     const received = patiently(context, () => receiveFromQueue(queue, asked))
     const messages = await Promise.race([received, ended])
     if (messages === undefined) break
+    left -= messages.length
     for (const message of messages) {
       output.content(format === 'json' ? JSON.stringify(asJson(message)) : line(message))
     }

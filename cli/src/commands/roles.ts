@@ -79,7 +79,7 @@ async function portFlags(
   { store, stderr }: RoleContext,
 ): Promise<readonly string[]> {
   const names = new Set(args.map((arg) => arg.replace(/=.*/, '')))
-  const given = [...plainListeners.map(({ flag }) => flag), 'http-port', 'grpc-port', 'help']
+  const given = [...LISTENERS.map(({ flag }) => flag), 'http-port', 'grpc-port', 'help']
   if (given.some((flag) => names.has(`--${flag}`))) return []
   const hostOf = (flag: string): string => flagValue(args, `--${flag}`) ?? LOOPBACK
   const slot = await freeSlot(hostOf, takenPorts(store))

@@ -67,3 +67,20 @@ describe('parseServerConfig', () => {
     expect(() => parseServerConfig(args)).toThrow()
   })
 })
+
+test('a server remembers its flags, but no password', () => {
+  const { otherFlags } = parseServerConfig([
+    '--name',
+    'n',
+    '--storage',
+    'redis://:pw@h:1',
+    '--internal-tls',
+    'tls',
+  ])
+  expect(otherFlags).toEqual([
+    '--storage',
+    'redis://:***@h:1',
+    '--internal-tls',
+    `${process.cwd()}/tls`,
+  ])
+})

@@ -14,7 +14,7 @@ import {
 } from '@robust/proto'
 import type { PortUse } from '../cluster/ports.ts'
 import type { StateStore } from '../cluster/state.ts'
-import { isShared, standardPorts } from '../cluster/topology.ts'
+import { isShared, standardPorts, withoutPassword } from '../cluster/topology.ts'
 import { checkName } from '../context.ts'
 import { usageError } from '../errors.ts'
 
@@ -38,6 +38,8 @@ export interface ServerConfig {
   /** PEM files for the protocols over TLS; undefined: not offered. */
   readonly tls: { readonly certificate: string; readonly key: string } | undefined
   readonly logLevel: string
+  /** The flags beside name, data and offset that start it the same way from any folder; no passwords. */
+  readonly otherFlags: readonly string[]
 }
 
 export const SERVER_USAGE = fittedUsage(`robust server start [options]
@@ -107,7 +109,19 @@ export function parseServerConfig(
     listeners: Object.fromEntries(open.map((each) => [each.name, listenerPort(each)])),
     tls,
     logLevel: parseLevel(flags['log-level'] ?? 'warn'),
+    otherFlags: otherFlagsOf(flags),
   }
+}
+
+function otherFlagsOf(flags: ReturnType<typeof parseFlags>): string[] {
+  const { name: _name, data: _data, 'port-offset': _offset, ...others } = flags
+  return Object.entries(others).flatMap(([flag, value]) => {
+    if (typeof value !== 'string') return [`--${flag}`]
+    const whole = flag.includes('tls')
+      ? resolve(value)
+      : value.replace(/(?<=^leveldb:).+/, (path) => resolve(path))
+    return [`--${flag}`, withoutPassword(whole)]
+  })
 }
 
 /** Earlier versions kept the data here, below the folder in which they were started. */

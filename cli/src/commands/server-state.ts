@@ -49,6 +49,7 @@ export function recordServer(store: StateStore, config: ServerConfig): void {
     storageUrl: withoutPassword(config.storageUrl),
     externalPlacement: [],
     isServer: true,
+    serverFlags: config.otherFlags,
     internalTls: internalTls.directory !== undefined,
     settings: [],
     nodes: [

@@ -52,7 +52,7 @@ export async function topicRead(
     recordsMax,
   }))
   await warnOfLoss(context, addresses, name)
-  if (options.follow === true) return follow(context, addresses, wanted)
+  if (options.follow === true) return follow(context, { addresses, wanted }, options)
   const found = await readAll(addresses, wanted)
   const records = inOrder(found).slice(0, recordsMax)
   if (format === 'json') {
@@ -65,12 +65,12 @@ export async function topicRead(
 /** Shows the newest records, then each as it comes; with `--from` all from there on. */
 async function follow(
   context: Context,
-  addresses: readonly string[],
-  wanted: readonly Wanted[],
+  { addresses, wanted }: { addresses: readonly string[]; wanted: readonly Wanted[] },
+  { from, max = Number.POSITIVE_INFINITY }: ReadOptions,
 ): Promise<number> {
   const { output, format, signal } = context
   const read = (some: readonly Wanted[]) => patiently(context, () => readAll(addresses, some))
-  const isFromStart = wanted.some(({ fromOffset }) => fromOffset > 0)
+  const isFromStart = from !== undefined
   const ends = isFromStart ? [] : await read(wanted.map(onlyOffsets))
   const each = Math.ceil(NEWEST / wanted.length)
   let next = wanted.map((one, at) => {
@@ -79,10 +79,11 @@ async function follow(
     return { ...one, fromOffset }
   })
   output.progress('waiting for records; Ctrl-C ends')
-  while (!signal.aborted) {
+  for (let left = max; left > 0 && !signal.aborted; ) {
     const found = await read(next)
     if (found === undefined) break
-    for (const record of inOrder(found)) {
+    for (const record of inOrder(found).slice(0, left)) {
+      left--
       output.content(format === 'json' ? JSON.stringify(record) : lineOf(record))
     }
     next = next.map((one, at) => ({ ...one, fromOffset: nextOf(one, found[at]) }))

@@ -33,7 +33,10 @@ export async function connectAmqp({ servers, credentials }: ClientOptions): Prom
         if (blocked !== undefined) return reject(blocked)
         waiting.add(reject)
         publisher
-          .send({ exchange: EXCHANGE, routingKey: swapped(address), headers }, payload)
+          .send(
+            { exchange: EXCHANGE, routingKey: swapped(address), headers, durable: true },
+            payload,
+          )
           .then(resolve, reject)
           .finally(() => waiting.delete(reject))
       }),

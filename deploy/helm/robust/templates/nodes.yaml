@@ -3,6 +3,8 @@
 {{- $own := get $.Values $role }}
 {{- $name := printf "%s-%s" $.Release.Name $role }}
 {{- $replicas := ternary 1 (int $own.replicas) (eq $role "storage") }}
+{{- $scheme := ternary "HTTPS" "HTTP" (has "--http-tls" ($own.args | default list)) }}
+{{- if and $own.url $own.args }}{{ fail "storage.args are for the storage node; with storage.url, options go into that URL" }}{{ end }}
 {{- if not $own.url }}
 ---
 apiVersion: apps/v1
@@ -60,9 +62,9 @@ spec:
           ports:
             - { name: http, containerPort: 8080 }
           # Storage recovers its journal before it listens, and brokers wait for storage.
-          startupProbe: { httpGet: { path: /livez, port: http }, periodSeconds: 2, failureThreshold: 300 }
-          livenessProbe: { httpGet: { path: /livez, port: http }, timeoutSeconds: 10 }
-          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 2, timeoutSeconds: 2 }
+          startupProbe: { httpGet: { path: /livez, port: http, scheme: {{ $scheme }} }, periodSeconds: 2, failureThreshold: 300 }
+          livenessProbe: { httpGet: { path: /livez, port: http, scheme: {{ $scheme }} }, timeoutSeconds: 10 }
+          readinessProbe: { httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }, periodSeconds: 2, timeoutSeconds: 2 }
           resources: {{ toJson $own.resources }}
           securityContext:
             allowPrivilegeEscalation: false
