@@ -166,6 +166,15 @@ describe('a message that a session does not get', () => {
     expect(letters.lostCounts.byName.get('expired')).toBe(1)
   })
 
+  test('is told of when its expiry is no date', async () => {
+    const name = await away('x')
+    publish('x', 'late', { expiresAtMs: -9e15 })
+    await settle()
+    await connect(b, name)
+    await cluster.clock.advance(1_000)
+    expect(watcher.messages).toHaveLength(1)
+  })
+
   test('is told of by the next owner when the first one dies before it could', async () => {
     const name = await away('x')
     publish('x', 'late', { expiresAtMs: cluster.clock.wallMs() + 1_000 })

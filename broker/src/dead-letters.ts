@@ -154,5 +154,6 @@ function deadLetterOf(
 }
 
 function timeOf(ms: number): string {
-  return new Date(ms).toISOString()
+  // Clients name times that no date has.
+  return new Date(ms).toJSON() ?? String(ms)
 }

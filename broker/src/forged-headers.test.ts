@@ -57,4 +57,5 @@ test('properties that their protocol cannot read are left out', () => {
   }
   mappings.add('other', { headersOf, queueHeadersOf: headersOf })
   expect(mappings.readable(recordWith('other-properties', 'x')).headers).toEqual([])
+  expect(mappings.headersOf({ protocol: 'other', properties: BODY })).toEqual([])
 })

@@ -79,7 +79,12 @@ export class MessageMappings {
 
   headersOf({ protocol, properties }: Pick<Message, 'protocol' | 'properties'>): Headers {
     if (properties.length === 0) return NO_HEADERS
-    return this.#byProtocol.get(protocol)?.headersOf(properties) ?? NO_HEADERS
+    try {
+      return this.#byProtocol.get(protocol)?.headersOf(properties) ?? NO_HEADERS
+    } catch {
+      // Brokers before have stored properties without reading them.
+      return NO_HEADERS
+    }
   }
 
   /** The headers that a queue keeps beside the message's own properties. */

@@ -142,7 +142,8 @@ export function copiesFor(
     .filter(({ identifier }) => identifier !== 0)
     .map((subscription) => [subscription])
   const copies = plain.length > 0 ? [plain, ...named] : named
-  const highest = (copy: readonly Subscription[]): number => Math.max(...copy.map(({ qos }) => qos))
+  const highest = (copy: readonly Subscription[]): number =>
+    copy.reduce((most, { qos }) => Math.max(most, qos), 0)
   return copies.sort((one, other) => highest(other) - highest(one))
 }
 

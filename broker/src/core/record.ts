@@ -183,7 +183,8 @@ export function protocolOfProperties(header: string): string | undefined {
   return header.endsWith(PROPERTIES) ? header.slice(0, -PROPERTIES.length) : undefined
 }
 
-const decoder = new TextDecoder()
+/** A name that lost its leading U+FEFF would be another name. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
 function utf8(value: string): Uint8Array {
   return Buffer.from(value)

@@ -118,4 +118,5 @@ export function bodyBytesOf({ value }: NewRecord): number {
   return value?.length ?? 0
 }
 
-const decoder = new TextDecoder()
+/** A name that lost its leading U+FEFF would be another name. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })

@@ -61,6 +61,8 @@ export class SentMessage {
   readonly header: CompositeOf<'header'>
   readonly properties: CompositeOf<'properties'>
   #annotations: Fields | undefined
+  /** They are read at once, since later nobody could be refused. */
+  readonly applicationProperties: Fields
 
   /** Throws DecodeError. */
   constructor(given: Buffer) {
@@ -77,17 +79,14 @@ export class SentMessage {
     this.sections = sections
     this.header = headerIn(bytes, sections.header)
     this.properties = propertiesIn(bytes, sections.properties)
+    this.applicationProperties = mapIn(bytes, sections.applicationProperties)
   }
 
-  /** Throws DecodeError, as `applicationProperties` does. */
+  /** Throws DecodeError. */
   get annotations(): Fields {
     // A dead letter gets more annotations, and must stay readable with them.
     this.#annotations ??= mapIn(this.bytes, this.sections.messageAnnotations, VALUES_MAX / 4)
     return this.#annotations
-  }
-
-  get applicationProperties(): Fields {
-    return mapIn(this.bytes, this.sections.applicationProperties)
   }
 }
 

@@ -136,11 +136,20 @@ export function jsonBody<T extends object>({ command: { body } }: Pick<Call, 'co
   }
   try {
     const read: unknown = JSON.parse(body.toString())
-    if (typeof read === 'object' && read !== null) return read as T
+    if (typeof read === 'object' && read !== null && isWithin(read, JSON_DEPTH_MAX))
+      return read as T
   } catch {
     // It is told below.
   }
-  throw new RocketMqError('invalidParameter', 'the body is no JSON object')
+  throw new RocketMqError('invalidParameter', 'the body is no JSON object, or too deep')
+}
+
+/** Parts of a body are kept, and `JSON.stringify` overflows the stack at a depth that `JSON.parse` takes. */
+const JSON_DEPTH_MAX = 32
+
+function isWithin(value: unknown, depth: number): boolean {
+  if (typeof value !== 'object' || value === null) return true
+  return depth > 0 && Object.values(value).every((inner) => isWithin(inner, depth - 1))
 }
 
 export function jsonAnswer(value: unknown): Answer {

@@ -121,6 +121,7 @@ function textOf({ type, value }: Value, kind: string): string {
 
 /** A map by its keys, which are texts or symbols; others are left out. Throws DecodeError. */
 export function fieldsOf({ type, value }: Value): Fields {
+  if (type === 'null') return new Map()
   if (type !== 'map') throw new DecodeError(`a ${type} instead of a map`)
   const fields = new Map<string, Value>()
   for (const [key, one] of value) {

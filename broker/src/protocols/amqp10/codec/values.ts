@@ -193,6 +193,7 @@ function readArray(reader: ByteReader, isShort: boolean, depth: number): Value[]
   const code = reader.uint8()
   const descriptor = code === 0 ? readValue(reader, depth + 1) : undefined
   const inner = descriptor === undefined ? code : reader.uint8()
+  if (inner === 0) throw new DecodeError('an array of values that are described twice')
   const isEmpty = inner >= 0x40 && inner < 0x50
   const most = isEmpty ? EMPTY_ELEMENTS_MAX : end - reader.position
   if (count > most) throw new DecodeError('an array has fewer elements than it says')
