@@ -454,7 +454,27 @@ public final class JmsScenarios {
         }
     }
 
+    /** Sends in a transaction wait for no answer, so only the commit can tell the program. */
+    private static void refusedInTransaction() throws Exception {
+        try (Connection connection = connect(0, null)) {
+            Session session = connection.createSession(Session.SESSION_TRANSACTED);
+            Queue queue = session.createQueue("all-or-nothing");
+            MessageProducer producer = session.createProducer(null);
+            producer.send(queue, session.createTextMessage("half"));
+            producer.send(session.createQueue("/exchanges/missing/k"), session.createTextMessage("refused"));
+            try {
+                session.commit();
+                throw new AssertionError("half of a transaction was committed");
+            } catch (jakarta.jms.TransactionRolledBackException expected) {
+                producer.send(queue, session.createTextMessage("next"));
+                session.commit();
+            }
+            expect("next", textOf(session.createConsumer(queue).receive(WAIT_MS)));
+        }
+    }
+
     private static void transactions() throws Exception {
+        refusedInTransaction();
         try (Connection here = connect(0, null); Connection there = connect(1, null)) {
             Session session = here.createSession(Session.SESSION_TRANSACTED);
             Session plain = there.createSession();

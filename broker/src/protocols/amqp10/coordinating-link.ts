@@ -41,7 +41,11 @@ export class CoordinatingLink extends TakingLink {
         asAmqp10Error(thrown) ?? new Amqp10Error('amqp:internal-error', 'the request failed')
       // A client that has settled its request would not hear the refusal. [AMQP 1.0 section 4.2]
       if (settled) this.detach(error)
-      settle({ name: 'rejected', error: error.asComposite })
+      // Qpid JMS throws TransactionRolledBackException for every condition but this one.
+      const misleads =
+        error.condition === 'amqp:transaction:rollback' && this.session.endpoint.isQpidJms
+      const condition = misleads ? 'amqp:precondition-failed' : error.condition
+      settle({ name: 'rejected', error: { ...error.asComposite, condition } })
     })
   }
 

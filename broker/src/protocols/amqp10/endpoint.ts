@@ -75,6 +75,7 @@ const SOLE = 'sole-connection-for-container'
 export class Endpoint implements FrameTaker {
   /** Set when the broker ends the connection. */
   closedBecause: string | undefined
+  isQpidJms = false
   readonly id: string
   /** The name that exclusive queues have for the connection: no other ever has it. */
   readonly name: string
@@ -309,6 +310,7 @@ export class Endpoint implements FrameTaker {
     this.tenant = tenant ?? ''
     this.frameBytesMax = maxFrameSize
     this.transport.agreed(idleTimeOut)
+    this.isQpidJms = open.properties?.get('product')?.value === 'QpidJMS'
     const wantsSole = open.desiredCapabilities?.includes(SOLE) === true
     if (tenant === undefined) {
       this.state = 'open'
