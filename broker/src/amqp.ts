@@ -25,6 +25,7 @@ import type { Publishing } from './protocols/amqp/services.ts'
 import {
   type ShovelDefinition,
   type ShovelValue,
+  shovelId,
   shovelOf,
 } from './protocols/amqp/shovel/definition.ts'
 import { federationLinks } from './protocols/amqp/shovel/federation.ts'
@@ -90,7 +91,7 @@ function shovelsOf({ metadata, hosted, log, ...parts }: AmqpParts): Shovels {
     remove: async ({ name: id, version: expectedVersion }) => {
       // The id cannot be split, because the name of a virtual host can have a slash.
       const known = [...metadata.resources.list(SHOVEL)].find(
-        ({ tenant, name }) => `${tenant}/${name}` === id,
+        ({ tenant, name }) => shovelId(tenant, name) === id,
       )
       if (known === undefined) return
       const key = { kind: SHOVEL, tenant: known.tenant, name: known.name }

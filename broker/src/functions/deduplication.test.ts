@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { SWEPT_AT_ONCE } from '../core/limits.ts'
-import { Deduplication } from './deduplication.ts'
+import { Deduplication, deduplicationKey } from './deduplication.ts'
 
 const SEEN = { messageId: 'x', sequence: 1 }
 
@@ -35,3 +35,20 @@ test('an id that is sent again while others are forgotten stays', () => {
   expect(known.find('d1', 1e6)).toMatchObject(SEEN)
   expect(known.size).toBe(1)
 })
+
+test.each(['deduplication-id', 'group', 'moved-from'])(
+  'a long %s gives a short key of its own',
+  (name) => {
+    const policy = {
+      deduplicationMs: 1,
+      deduplicationBy: 'content',
+      deduplicationScope: 'group',
+    } as const
+    const [one = '', other] = ['a', 'b'].map((last) => {
+      const headers = [[name, Buffer.from('x'.repeat(200_000) + last)]] as const
+      return deduplicationKey(policy, { timestamp: 0, key: null, value: null, headers })?.id
+    })
+    expect(one).not.toBe(other)
+    expect(one.length).toBeLessThan(200)
+  },
+)

@@ -31,14 +31,30 @@ interface Key {
   readonly sentAt?: string | undefined
 }
 
+const TEXT_CHARACTERS_MAX = 1_024
+
+/** Clients choose these texts, and storage refuses a whole commit for one key that is too long. */
+function bounded(text: string): string {
+  if (text.length <= TEXT_CHARACTERS_MAX) return text
+  return createHash('sha256').update(text).digest('base64')
+}
+
 /** Undefined: the message is not looked up. */
 export function deduplicationKey(policy: Policy, record: NewRecord): Key | undefined {
   const move = textHeader(record, HEADER.movedFrom)
   if (move?.startsWith(FIRST_TIME) === true) {
-    return { id: `m${move.slice(FIRST_TIME.length)}`, ms: MOVES_REMEMBERED_MS, isFirst: true }
+    return {
+      id: `m${bounded(move.slice(FIRST_TIME.length))}`,
+      ms: MOVES_REMEMBERED_MS,
+      isFirst: true,
+    }
   }
   if (move !== undefined) {
-    return { id: `m${move}`, ms: MOVES_REMEMBERED_MS, sentAt: textHeader(record, HEADER.sentAt) }
+    return {
+      id: `m${bounded(move)}`,
+      ms: MOVES_REMEMBERED_MS,
+      sentAt: textHeader(record, HEADER.sentAt),
+    }
   }
   if (policy.deduplicationMs === 0) return undefined
   const own = textHeader(record, HEADER.deduplicationId)
@@ -49,7 +65,7 @@ export function deduplicationKey(policy: Policy, record: NewRecord): Key | undef
       .update(record.value ?? '')
       .digest('hex')
   const group = policy.deduplicationScope === 'group' ? textHeader(record, HEADER.group) : ''
-  return { id: `d${group ?? ''}\0${id}`, ms: policy.deduplicationMs }
+  return { id: `d${bounded(group ?? '')}\0${bounded(id)}`, ms: policy.deduplicationMs }
 }
 
 /** One key for all the messages that a transaction sends to a queue: they are stored together. */

@@ -195,7 +195,7 @@ export class Access {
     this.#mine = rules.flatMap((rule) => {
       if (rule.host !== undefined && rule.host !== plain(this.#client.address)) return []
       if (subjectOf(rule) !== 'address') return [rule]
-      const pattern = filledIn(rule.pattern, { '%u': this.user, '%c': this.#client.clientId })
+      const pattern = filledIn(rule, { '%u': this.user, '%c': this.#client.clientId })
       return pattern === undefined ? [] : [{ ...rule, pattern }]
     })
     this.#ofAddresses = this.#mine.filter((rule) => subjectOf(rule) === 'address')
@@ -259,13 +259,21 @@ function fits(rule: Rule, { qos, retain }: Manner): boolean {
   return fitsQos && (!asksRetain || rule.retain === retain)
 }
 
-/** Undefined: a name that would change what the pattern means fits no pattern. */
-function filledIn(pattern: string, names: Readonly<Record<string, string>>): string | undefined {
+/** Undefined: a name that would change what the pattern means is allowed nothing by it. A denial holds for it too. */
+function filledIn(
+  { pattern, allow }: Rule,
+  names: Readonly<Record<string, string>>,
+): string | undefined {
   const levels: string[] = []
   for (const level of pattern.split('/')) {
     const name = Object.hasOwn(names, level) ? names[level] : undefined
-    if (name !== undefined && /[/+#]/.test(name)) return undefined
-    levels.push(name ?? level)
+    if (allow && name !== undefined && /[/+#]/.test(name)) return undefined
+    levels.push(
+      name
+        ?.split('/')
+        .map((part) => (/[+#]/.test(part) ? '+' : part))
+        .join('/') ?? level,
+    )
   }
   return levels.join('/')
 }

@@ -249,6 +249,12 @@ describe('Access', () => {
     expect(access(rules, 'a/b').mayPublish('from/ann/a/b')).toBe(false)
   })
 
+  test('a denial holds for a client id of several levels', () => {
+    const rules = [allow('publish', '#'), { ...allow('publish', 'd/%c/x'), allow: false }]
+    const client = access(rules, 'a/b')
+    expect([client.mayPublish('d/a/b/x'), client.mayPublish('d/a/c/x')]).toEqual([false, true])
+  })
+
   function bound(of: Access) {
     return {
       mayPublish: (address: string) => of.mayPublish(address),

@@ -162,7 +162,8 @@ export function serverPorts(config: ServerConfig): readonly PortUse[] {
   const { host, internalHost, httpHost, ports } = config
   const uses = [
     ...Object.entries(config.listeners).map(([protocol, port]) => {
-      return { node: 'the broker', protocol, host, port }
+      const { isAdministration } = LISTENERS.find(({ name }) => name === protocol) ?? {}
+      return { node: 'the broker', protocol, host: isAdministration ? httpHost : host, port }
     }),
     { node: 'the broker', protocol: 'http', host: httpHost, port: ports.http },
     { node: 'the broker', protocol: 'grpc', host: internalHost, port: ports.brokerGrpc },

@@ -124,6 +124,7 @@ test.each([
   ['acknowledges at most', 'batchAck', {}, { acks: Array(ACKNOWLEDGED_MAX).fill(lease('Aw==')) }],
   ['names at most', 'lockQueues', {}, locks],
   ['names at most', 'unlockQueues', {}, locks],
+  ['a lock has a group', 'lockQueues', {}, { ...locks, consumerGroup: 'g'.repeat(999), mqSet: [] }],
   ['the body has more', 'heartBeat', {}, { clientID: 'c'.repeat(JSON_BYTES_MAX) }],
   ['properties are longer', 'sendMessage', { properties: 'a\u0001b\u0002'.repeat(9_000) }, {}],
   ['a batch has at most', 'sendMessage', { batch: 'true' }, batch],

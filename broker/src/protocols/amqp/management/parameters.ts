@@ -1,7 +1,7 @@
 /** `/api/parameters`: shovels and the upstreams of federation. `/api/shovels` and `/api/federation-links` tell how they are. */
 
 import { UPSTREAM, UPSTREAM_SET } from '../policies.ts'
-import { ShovelError, shovelOf, shownUri, uriOf } from '../shovel/definition.ts'
+import { ShovelError, shovelId, shovelOf, shownUri, uriOf } from '../shovel/definition.ts'
 import { federationLinks, linkOf, membersOf, type Parameter } from '../shovel/federation.ts'
 import { SHOVEL, type ShovelStatus } from '../shovel/shovel.ts'
 import { badRequest, type Call, CREATED, DONE, notFound, type Route } from './call.ts'
@@ -127,7 +127,7 @@ async function statuses(call: Call): Promise<unknown> {
       name,
       vhost: virtualHostOf(tenant),
       type: 'dynamic',
-      ...stateOf(`${tenant}/${name}`),
+      ...stateOf(shovelId(tenant, name)),
     }
   })
   return listed(call, described)

@@ -105,7 +105,7 @@ export function shovelOf(
     throw new ShovelError(`src-prefetch-count should be a whole number from 1 to ${PREFETCH_MAX}`)
   }
   const deleteAfter = endOf(value['src-delete-after'] ?? value['delete-after'] ?? 'never')
-  const id = `${tenant}/${name}`
+  const id = shovelId(tenant, name)
   const seconds = Number(value['reconnect-delay'])
   const retryMsMax = seconds > 0 ? Math.max(1, seconds) * 1_000 : undefined
   return { name: id, version, source, destination, prefetch, retryMsMax, deleteAfter }
@@ -180,4 +180,9 @@ export function uriOf({ remote }: ShovelSide): string {
   return remote === undefined
     ? 'amqp://'
     : `${remote.tls ? 'amqps' : 'amqp'}://${remote.host}:${remote.port}`
+}
+
+/** Both names may have slashes. */
+export function shovelId(tenant: string, name: string): string {
+  return `${tenant.replaceAll(/[%/]/g, encodeURIComponent)}/${name}`
 }

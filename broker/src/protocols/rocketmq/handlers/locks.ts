@@ -2,7 +2,8 @@
 import type { Topic } from '../../../core/topics/topic-logs.ts'
 import { type Answer, authorize, type Call, jsonAnswer, jsonBody } from '../call.ts'
 import { RocketMqError } from '../errors.ts'
-import { LOCKED_MAX, REQUEST_OVERHEAD_BYTES } from '../limits.ts'
+import { GROUP_CHARACTERS_MAX, LOCKED_MAX, REQUEST_OVERHEAD_BYTES } from '../limits.ts'
+import { isName } from '../names.ts'
 import type { MessageQueue } from '../packets.ts'
 
 interface Wanted {
@@ -16,7 +17,10 @@ function wantedIn(call: Call): Wanted {
   const wanted = jsonBody<Wanted>(call)
   const { consumerGroup, clientId, mqSet } = wanted
   const isGood =
-    typeof consumerGroup === 'string' && typeof clientId === 'string' && Array.isArray(mqSet)
+    typeof consumerGroup === 'string' &&
+    isName(consumerGroup, GROUP_CHARACTERS_MAX) &&
+    typeof clientId === 'string' &&
+    Array.isArray(mqSet)
   if (!isGood)
     throw new RocketMqError('invalidParameter', 'a lock has a group, a client and queues')
   if (mqSet.length > LOCKED_MAX) {
@@ -29,7 +33,8 @@ function wantedIn(call: Call): Wanted {
 
 function queueOf({ services }: Call, { topic, queueId }: MessageQueue): Topic | undefined {
   const found = services.topics.get(topic)
-  const isThere = found !== undefined && queueId >= 0 && queueId < found.partitions
+  const isThere =
+    found !== undefined && Number.isInteger(queueId) && queueId >= 0 && queueId < found.partitions
   return isThere ? found : undefined
 }
 
