@@ -2,6 +2,7 @@
 // accepted must be readable in every way, whatever its bytes are.
 import type { NewRecord } from '@robust/storage-adapters'
 import { expect, test } from 'vitest'
+import { argumentsOf, jsonOf } from './core/exchanges/value-text.ts'
 import type { Message } from './core/message.ts'
 import { MessageMappings } from './core/message-mappings.ts'
 import { textHeader } from './core/queues/headers.ts'
@@ -15,6 +16,7 @@ import {
 } from './protocols/amqp/codec/properties.ts'
 import * as amqp from './protocols/amqp/mapping.ts'
 import * as amqp10 from './protocols/amqp10/mapping.ts'
+import * as mqtt from './protocols/mqtt/mapping.ts'
 import { messageOf } from './testing/amqp10-fixtures.ts'
 import { messageTo } from './testing/core-cluster.ts'
 import { CASES, chanceOf, SEEDS } from './testing/fuzzing.ts'
@@ -27,6 +29,9 @@ for (const own of [amqp, amqp10]) {
 
 const hex = (text: string) => Buffer.from(text.replaceAll(' ', ''), 'hex')
 const given = { publisher: 'p', nowMs: 1, token: '' }
+const receipt = { queueId: 1, queue: 'q', level: 0, offset: 0, lease: { epoch: 1, number: 1 } }
+const by = { queue: 'q', nowMs: 1, countsDeliveries: true, isAnnotated: true, isStream: false }
+const departure = { queue: 'q', to: { exchange: 'dlx' }, deliveries: 1, nowMs: 2 }
 const HIGHEST = 2n ** 63n - 1n
 
 /** Each throws for bytes that a publisher is refused. */
@@ -82,8 +87,6 @@ const WHOLE = {
 }
 
 function deliver(stored: NewRecord): void {
-  const receipt = { queueId: 1, queue: 'q', level: 0, offset: 0, lease: { epoch: 1, number: 1 } }
-  const by = { queue: 'q', nowMs: 1, countsDeliveries: true, isAnnotated: true, isStream: false }
   for (const { PROTOCOL, deliveryOf } of [amqp, amqp10]) {
     const record = mappings.readableBy(PROTOCOL, stored)
     deliveryOf({ receipt, record, sequence: 0, deliveries: 2, firstDeliveredAtMs: 0 }, by)
@@ -92,7 +95,6 @@ function deliver(stored: NewRecord): void {
 
 function readEveryWay(message: Message): void {
   const alive = toSharedRecord(message, mappings.queueHeadersOf(message))
-  const departure = { queue: 'q', to: { exchange: 'dlx' }, deliveries: 1, nowMs: 2 }
   const dead = deadLettered(alive, { ...departure, reason: 'rejected' }) ?? alive
   for (const record of [alive, dead]) deliver(record)
   for (const each of [message, { ...message, ...mappings.withDeaths(message, dead) }]) {
@@ -139,4 +141,32 @@ test('a stored address keeps a leading U+FEFF, since rights were checked with it
     address,
     address,
   ])
+})
+
+test('a table with a field called toString can be taken for a number', () => {
+  const table = amqp.plainOf({ type: 'F', value: new Map([['toString', { type: 'I', value: 1 }]]) })
+  const key = { type: 'string', value: 'toString' } as const
+  const map = amqp10.plainOf({ type: 'map', value: [[key, key]] })
+  const stored = argumentsOf(JSON.parse(jsonOf(table)))
+  for (const each of [table, map, stored]) expect(Number(each)).toBeNaN()
+})
+
+test('a dead letter whose story would overfill a frame keeps its own headers', () => {
+  const headers = new Map([['h', { type: 'S', value: Buffer.alloc(130_950) } as const]])
+  const alive = toSharedRecord(PUBLISH['0-9-1'](encodeProperties({ headers })), [])
+  const record = deadLettered(alive, { ...departure, reason: 'rejected' }) ?? alive
+  const { properties } = amqp.deliveryOf(
+    { receipt, record, sequence: 0, deliveries: 2, firstDeliveredAtMs: 0 },
+    by,
+  )
+  expect(properties.length + 20).toBeLessThanOrEqual(131_072)
+  expect(decodeProperties(properties).headers?.has('h')).toBe(true)
+})
+
+test('a dead letter of MQTT gets only the story that MQTT can carry', () => {
+  const story = [
+    ['long', Buffer.alloc(70_000, 'x')],
+    ['nul', Buffer.of(0)],
+  ] as const
+  expect(mqtt.headersOf(mqtt.withHeaders(hex(''), story))).toEqual([['nul', Buffer.from('AA==')]])
 })

@@ -101,3 +101,4 @@ export {
   nothingTransferred,
   type Transferred,
 } from './transfer/transfer.ts'
+export { checkName } from './validation.ts'

@@ -19,3 +19,14 @@ test('nextRound runs the looks of a period by one timer, and none that was cance
   vi.advanceTimersByTime(1)
   expect([ran, vi.getTimerCount()]).toEqual([['again', 'once', 'again'], 0])
 })
+
+test('a timer waits longer than those of the platform can', () => {
+  vi.useFakeTimers()
+  onTestFinished(() => void vi.useRealTimers())
+  const run = vi.fn()
+  systemClock.after(2 ** 32, run)
+  vi.advanceTimersByTime(2 ** 32 - 1)
+  expect(run).not.toHaveBeenCalled()
+  vi.advanceTimersByTime(1)
+  expect(run).toHaveBeenCalledOnce()
+})

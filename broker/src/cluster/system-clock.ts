@@ -49,10 +49,21 @@ class Rounds {
 
 const rounds = new Map<number, Rounds>()
 
+/** Node runs a timer at once that is set for longer. */
+const TIMER_MS_MAX = 0x7fff_ffff
+
+function afterLong(ms: number, run: () => void): Timer {
+  let timer = systemClock.after(TIMER_MS_MAX, () => {
+    timer = systemClock.after(ms - TIMER_MS_MAX, run)
+  })
+  return { cancel: () => timer.cancel() }
+}
+
 export const systemClock: Clock = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
   after: (ms, run) => {
+    if (ms > TIMER_MS_MAX) return afterLong(ms, run)
     const timer = setTimeout(run, ms)
     return { cancel: () => clearTimeout(timer) }
   },

@@ -46,6 +46,12 @@ describe('a service', () => {
     expect(kept).toMatchObject({ key: 'k', value: new Uint8Array(Buffer.from('b')) })
   })
 
+  test('is refused a key that storage would not take, and the shard goes on', async () => {
+    for (const key of ['\ud800', 'k'.repeat(200_000)])
+      expect(() => owner.services.owned(1)?.put(key, undefined)).toThrow(BrokerError)
+    expect(await ask(other, 'k')).toBe('nothing')
+  })
+
   test('refuses in its own words', async () => {
     await expect(ask(other, 'refused')).rejects.toMatchObject({ code: 'REFUSED', message: 'no' })
   })

@@ -2,7 +2,9 @@
  * State that a protocol keeps on shards: any broker asks, the owner of the shard answers, and storage has what must outlive
  * it. The calls are the protocol's own bytes. Nothing is known here of what they say.
  */
+
 import type { KeyValue, StorageAdapter } from '@robust/storage-adapters'
+import { checkName } from '@robust/storage-adapters'
 import { BrokerError } from './errors.ts'
 import type { HostedShard, HostedShards } from './hosted-shard.ts'
 import type { Clock } from './ports/clock.ts'
@@ -146,6 +148,7 @@ export class ShardServices {
       get: (key) => readable(storage.get(shard, `${prefix}${key}`)),
       list: (from) => readable(listed(storage, shard, [`${prefix}${from}`, prefix.length])),
       put: (key, value) => {
+        checkKey(`${prefix}${key}`)
         if (value === undefined) writer.delete(`${prefix}${key}`)
         else writer.put(`${prefix}${key}`, value)
       },
@@ -155,6 +158,15 @@ export class ShardServices {
     }
     this.#owned.set(target, owned)
     return owned
+  }
+}
+
+/** Storage would refuse the whole commit, which costs everybody the shard. Throws BrokerError REFUSED. */
+function checkKey(key: string): void {
+  try {
+    checkName(key, 'name')
+  } catch (error) {
+    throw new BrokerError('REFUSED', (error as Error).message)
   }
 }
 

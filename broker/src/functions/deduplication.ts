@@ -7,7 +7,7 @@ import type { NewRecord, Operation } from '@robust/storage-adapters'
 import { SWEPT_AT_ONCE } from '../core/limits.ts'
 import { FIRST_TIME, HEADER, textHeader } from '../core/queues/headers.ts'
 import type { QueuePolicy } from '../core/queues/queue-policy.ts'
-import { padded } from './queue-keys.ts'
+import { bounded, padded } from './queue-keys.ts'
 
 export interface SeenMessage {
   readonly messageId: string
@@ -29,14 +29,6 @@ interface Key {
   readonly isFirst?: boolean
   /** A queue that has lost its data gives the same names again, and this tells its new messages from the old. */
   readonly sentAt?: string | undefined
-}
-
-const TEXT_CHARACTERS_MAX = 1_024
-
-/** Clients choose these texts, and storage refuses a whole commit for one key that is too long. */
-function bounded(text: string): string {
-  if (text.length <= TEXT_CHARACTERS_MAX) return text
-  return createHash('sha256').update(text).digest('base64')
 }
 
 /** Undefined: the message is not looked up. */

@@ -2,6 +2,7 @@
 import type { NewRecord } from '@robust/storage-adapters'
 import { HEADER, headerOf, withHeaders } from '../core/queues/headers.ts'
 import { BESIDE_LOG, type Lease } from '../core/queues/receipt.ts'
+import { bounded } from './queue-keys.ts'
 
 export type EntryState =
   /** It may be given to a consumer. */
@@ -64,7 +65,7 @@ export class Entry {
   ) {
     this.level = place.level
     this.offset = place.offset
-    this.group = place.group
+    this.group = bounded(place.group)
     this.bytes = place.bytes
     this.bodyBytes = place.bodyBytes ?? place.bytes
     this.expiresAtMs = place.expiresAtMs

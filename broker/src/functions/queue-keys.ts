@@ -1,4 +1,5 @@
 /** Keys and logs of a queue on its shard. Changing them strands stored data. */
+import { createHash } from 'node:crypto'
 import type { StorageAdapter } from '@robust/storage-adapters'
 import type { ShardWriter } from '../core/shard-writer.ts'
 import { rangeOf } from '../core/stored.ts'
@@ -118,4 +119,12 @@ export function listOf<T>(lists: Map<number, T[]>, key: number): T[] {
     lists.set(key, list)
   }
   return list
+}
+
+const TEXT_CHARACTERS_MAX = 1_024
+
+/** A client's text, or its digest if it is long: storage refuses a whole commit for one key or value that is too large. */
+export function bounded(text: string): string {
+  if (text.length <= TEXT_CHARACTERS_MAX) return text
+  return createHash('sha256').update(text).digest('base64')
 }

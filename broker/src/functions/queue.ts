@@ -46,6 +46,7 @@ import { expiresAtMs } from './expiry.ts'
 import { admission, mustDropHead, type QueueSize } from './limits.ts'
 import { levelOf } from './priority.ts'
 import type { PriorityLog } from './priority-log.ts'
+import { bounded } from './queue-keys.ts'
 import { QueuePicker } from './queue-picker.ts'
 import { QueueStore, type QueueStoreOptions } from './queue-store.ts'
 import { Receivers } from './receivers.ts'
@@ -534,7 +535,7 @@ export class Queue {
     const messageId = own ?? `${this.id}-${sequence}`
     // A transaction over queues is remembered as a whole, not by the names of its messages.
     if (key !== undefined && !(isPromised && headerOf(record, HEADER.movedFrom))) {
-      const seen = { messageId, sequence, sentAt: key.sentAt }
+      const seen = { messageId: bounded(messageId), sequence, sentAt: key.sentAt }
       store.write(store.deduplication.remember(key.id, seen, nowMs + key.ms))
     }
     const named =

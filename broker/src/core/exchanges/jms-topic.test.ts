@@ -36,11 +36,17 @@ describe('x-jms-topic', () => {
     expect(isMatch(selector, headers)).toBe(wanted)
   })
 
-  test.each(['', '{', "{'ident'}", "{'none',1}", `${'['.repeat(100)}`, "{'=',1}", '[1]'])(
-    'refuses %s as a selector',
-    (selector) => {
-      const binding = { routingKey: '', arguments: { rjms_erlang_selector: selector } }
-      expect(jmsTopic.bindingRefusal?.(binding)).toContain('cannot parse selector')
-    },
-  )
+  test.each([
+    '',
+    '{',
+    "{'ident'}",
+    "{'none',1}",
+    `${'['.repeat(100)}`,
+    "{'=',1}",
+    '[1]',
+    '{constructor}',
+  ])('refuses %s as a selector', (selector) => {
+    const binding = { routingKey: '', arguments: { rjms_erlang_selector: selector } }
+    expect(jmsTopic.bindingRefusal?.(binding)).toContain('cannot parse selector')
+  })
 })

@@ -61,7 +61,7 @@ function evaluatorOf(term: Term): Evaluate {
   if (term.kind !== 'tuple') throw new SyntaxError('a list or a name by itself')
   const [operator, ...operands] = term.items
   const name = operator?.kind === 'atom' ? operator.value : ''
-  const build = OPERATORS[name]
+  const build = Object.hasOwn(OPERATORS, name) ? OPERATORS[name] : undefined
   if (build === undefined) throw new SyntaxError(`no operator is called ${name}`)
   return build(operands)
 }

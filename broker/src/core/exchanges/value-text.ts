@@ -15,7 +15,14 @@ export function argumentsOf(parsed: unknown): Arguments {
   if (typeof parsed !== 'object' || parsed === null) return NO_ARGUMENTS
   const entries = Object.entries(parsed)
   if (entries.length === 0) return NO_ARGUMENTS
-  return Object.fromEntries(entries.map(([name, value]) => [name, restored(value)]))
+  return tableFrom(entries.map(([name, value]) => [name, restored(value)]))
+}
+
+/** A table of a client's. `String` and `Number` would throw for one with a field called `toString`. */
+export function tableFrom(entries: Iterable<readonly [string, Value]>): Arguments {
+  const table = Object.fromEntries(entries)
+  if (!Object.hasOwn(table, 'toString')) return table
+  return Object.defineProperty(table, Symbol.toPrimitive, { value: Object.prototype.toString })
 }
 
 /** One object for all that have none. */

@@ -237,6 +237,27 @@ describe('QueueClient', () => {
     expect(valuesOf(await receive(a, name))).toEqual(['two'])
   })
 
+  test('texts that storage would refuse do not cost the shard', async () => {
+    const long = '\u0001'.repeat(12_000_000)
+    const lifetime = { exclusiveTo: undefined, untilUnused: true, idleMs: undefined }
+    await expect(a.queues.client.create(long.slice(0, 200_000), { lifetime })).rejects.toThrow(
+      'too long',
+    )
+    await a.queues.client.create('q', {
+      policy: { deduplicationMs: 1_000, deduplicationBy: 'content' },
+    })
+    for (const name of [HEADER.group, HEADER.messageId]) {
+      const record = {
+        timestamp: 1,
+        key: null,
+        value: Buffer.from(name),
+        headers: [[name, Buffer.from(long)]] as const,
+      }
+      await ask(a, 'q', { kind: 'send', records: [record] })
+      expect(valuesOf(await receive(a, 'q'))).toEqual([name])
+    }
+  })
+
   test('a deletion that comes second leaves the next queue of that name', async () => {
     const { queue } = await a.queues.client.create('q', {})
     await b.queues.client.delete('q')

@@ -63,6 +63,8 @@ export interface QueueClientOptions {
 
 /** Changes of others that come first, one after the other. */
 const TRIES_MAX = 20
+/** The Placement Center checks other names, but never sees that of a temporary queue. */
+const NAME_CHARACTERS_MAX = 4_096
 
 export class QueueClient implements Queues, QueueRoutes {
   readonly #options: QueueClientOptions
@@ -118,6 +120,7 @@ export class QueueClient implements Queues, QueueRoutes {
   /** By the owner of its shard: no metadata knows of it. */
   #declare(content: QueueContent & Defined): Promise<{ queue: KnownQueue; existed: boolean }> {
     const { tenant, name } = content
+    if (name.length > NAME_CHARACTERS_MAX) throw new BrokerError('REFUSED', 'the name is too long')
     const definition = definitionText(content)
     return this.#insist({ tenant, name }, async () => {
       const known = this.get(name, tenant)

@@ -40,7 +40,12 @@ export function openInnerSession(
   const socket = new Duplex({
     read: () => undefined,
     write: (chunk: Buffer, _encoding, done) => {
-      reader.push(chunk)
+      try {
+        reader.push(chunk)
+      } catch (error) {
+        services.log.error({ errId: 'AMQP_REQUEST_FAILED', err: error }, 'a request failed')
+        session.finish()
+      }
       done()
     },
   })

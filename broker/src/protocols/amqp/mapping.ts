@@ -7,6 +7,7 @@
 import { isUtf8 } from 'node:buffer'
 import { swapped } from '../../core/exchanges/address-key.ts'
 import type { Arguments, RoutingRequest, Value } from '../../core/exchanges/exchanges.ts'
+import { tableFrom } from '../../core/exchanges/value-text.ts'
 import type { Message } from '../../core/message.ts'
 import {
   type HeaderType,
@@ -158,9 +159,33 @@ function trustedDelivery(received: Received, by: DeliveredFrom): Delivery {
     return { from, properties: placed, body }
   }
   const returned = deliveries - 1
-  if (!by.countsDeliveries || returned === 0) return { from, properties, body }
+  if (!by.countsDeliveries || returned === 0) return { from, properties: fitted(properties), body }
   const counted = changeHeaders(properties, { 'x-delivery-count': long(returned) })
-  return { from, properties: counted, body }
+  return { from, properties: fitted(counted), body }
+}
+
+const ADDED_HEADER = /^x-(death|delivery-count|(first|last)-death-.*)$/
+
+/**
+ * Properties cannot be spread over frames, and headers that brokers add may overfill one. Then the story of a dead letter
+ * is left out, and if that is not enough the largest headers. `kept` goes last.
+ */
+export function fitted(properties: Buffer, kept = ''): Buffer {
+  let excess = properties.length - PROPERTIES_BYTES_MAX
+  if (excess <= 0) return properties
+  const headers = new Map(decodeProperties(properties, FLAG.headers).headers)
+  const bytesWith = (...fields: [string, Field][]) =>
+    encodeProperties({ headers: new Map(fields) }).length
+  const none = bytesWith()
+  const candidates = Array.from(headers, ([name, field]) => {
+    const rank = ADDED_HEADER.test(name) ? 0 : name === kept ? 2 : 1
+    return { name, rank, bytes: bytesWith([name, field]) - none }
+  })
+  for (const { name, bytes } of candidates.sort((a, b) => a.rank - b.rank || b.bytes - a.bytes)) {
+    if (excess > 0) headers.delete(name)
+    excess -= bytes
+  }
+  return changeProperties(properties, { headers })
 }
 
 /** A header of messages: the wait before each retry, ms, or a list of waits of which the last one repeats. */
@@ -497,7 +522,7 @@ export function plainOf(field: Field): Value {
 }
 
 export function argumentsOf(table: Table): Arguments {
-  return Object.fromEntries(Array.from(table, ([name, field]) => [name, plainOf(field)]))
+  return tableFrom(Array.from(table, ([name, field]) => [name, plainOf(field)]))
 }
 
 export function asBuffer(bytes: Uint8Array): Buffer {

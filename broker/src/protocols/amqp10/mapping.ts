@@ -7,6 +7,7 @@
 import { isUtf8 } from 'node:buffer'
 import { swapped } from '../../core/exchanges/address-key.ts'
 import type { Arguments, Value as Plain, RoutingRequest } from '../../core/exchanges/exchanges.ts'
+import { tableFrom } from '../../core/exchanges/value-text.ts'
 import type { Message } from '../../core/message.ts'
 import { type HeaderType, type HeaderTypes, typedReader } from '../../core/queues/header-types.ts'
 import {
@@ -500,7 +501,7 @@ export function plainOf(given: Value): Plain {
     case 'array':
       return value.map(plainOf)
     case 'map':
-      return Object.fromEntries(value.map(([key, one]) => [String(plainOf(key)), plainOf(one)]))
+      return tableFrom(value.map(([key, one]) => [String(plainOf(key)), plainOf(one)]))
     case 'described':
       return plainOf(value.value)
     default:

@@ -70,6 +70,14 @@ export function propertiesOf(headers: Headers, protocol = ''): Buffer {
   })
 }
 
+/** Leaves out the headers that MQTT cannot carry. */
+export function userPropertiesOf(headers: Headers): [string, string][] {
+  return headers.flatMap(([name, bytes]) => {
+    const text = textOf(bytes)
+    return text === undefined || !isText(name) ? [] : [[name, text]]
+  })
+}
+
 /** A response topic has no wildcards. [MQTT-3.3.2-14] */
 function isTopic(replyTo: string, protocol: string): boolean {
   const topic = replyToInMqtt(replyTo, protocol)

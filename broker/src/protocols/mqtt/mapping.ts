@@ -15,6 +15,7 @@ import type { Access, Manner } from '../../security/access.ts'
 import { replyQueueOf } from '../shared/reply-to.ts'
 import type { PublishView } from './codec/packet-reader.ts'
 import { decodePublishProperties, encodeProperties } from './codec/properties.ts'
+import { userPropertiesOf } from './foreign-properties.ts'
 import type { Properties, SubscriptionRequest, Will } from './packets.ts'
 
 export const PROTOCOL = 'mqtt'
@@ -212,7 +213,7 @@ export function withHeaders(properties: Uint8Array, headers: Headers): Uint8Arra
   const bytes = asBuffer(properties)
   const view = { bytes, propertiesStart: 0, propertiesEnd: bytes.length }
   const { messageExpiryInterval: _, userProperties = [], ...before } = decodePublishProperties(view)
-  const more = headers.map(([name, value]): [string, string] => [name, asBuffer(value).toString()])
+  const more = userPropertiesOf(headers)
   return encodeProperties({ ...before, userProperties: [...userProperties, ...more] })
 }
 

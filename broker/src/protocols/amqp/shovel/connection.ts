@@ -7,7 +7,7 @@ import { text } from '../codec/field-table.ts'
 import { FrameReader, type FrameView, type TakeFrame } from '../codec/frame-reader.ts'
 import { decodeMethod, encodeMethod } from '../codec/methods.ts'
 import { OUR_HEADER } from '../codec/protocol-header.ts'
-import { FRAME_BYTES_MAX } from '../limits.ts'
+import { FRAME_BYTES_MAX, FRAME_BYTES_MIN } from '../limits.ts'
 import { plainOf } from '../mapping.ts'
 import { type Field, FrameType, type Method, type MethodOf } from '../packets.ts'
 import type { RemoteBroker } from './definition.ts'
@@ -151,6 +151,7 @@ export class RemoteLink implements Link {
 
   #tune({ channelMax, frameMax, heartbeat }: MethodOf<'connection.tune'>): void {
     this.frameBytesMax = Math.min(frameMax || FRAME_BYTES_MAX, FRAME_BYTES_MAX)
+    if (this.frameBytesMax < FRAME_BYTES_MIN) throw new Error(`frame_max ${frameMax} is too small`)
     const seconds = Math.min(heartbeat || HEARTBEAT_SECONDS, HEARTBEAT_SECONDS)
     const agreed = { channelMax, frameMax: this.frameBytesMax, heartbeat: seconds }
     this.#tell({ name: 'connection.tune-ok', ...agreed })

@@ -9,7 +9,7 @@ import { EMPTY_TABLE, long, text } from '../codec/field-table.ts'
 import type { FrameView, TakeFrame } from '../codec/frame-reader.ts'
 import { changeHeaders, changeProperties, decodeProperties, FLAG } from '../codec/properties.ts'
 import { LINK_TAG } from '../consumer.ts'
-import { plainOf } from '../mapping.ts'
+import { fitted, plainOf } from '../mapping.ts'
 import type { Field, MethodOf } from '../packets.ts'
 import type { AmqpServices } from '../services.ts'
 import { type Carried, type ChannelEvents, ClientChannel } from './client-channel.ts'
@@ -329,5 +329,6 @@ function copied(
   const value = new Map([[CLUSTER, text(from)]])
   if (from === to) value.set(SHOVEL, text(name))
   const hop: Field = { type: 'F', value }
-  return changeHeaders(properties, { [RECEIVED_FROM]: { type: 'A', value: [hop, ...hops] } })
+  const told = changeHeaders(properties, { [RECEIVED_FROM]: { type: 'A', value: [hop, ...hops] } })
+  return fitted(told, RECEIVED_FROM)
 }
