@@ -1,5 +1,5 @@
 /** Broker `a` asks the owner `b`, which does what is asked; its answer is lost with the link. */
-import { createMemoryStorage } from '@robust/storage-adapters'
+import { createMemoryStorage, exportFrames, importFrames } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test } from 'vitest'
 import {
   CoreCluster,
@@ -68,14 +68,18 @@ describe('a connection', () => {
     expect(watcher.client.inbox).toEqual([])
   })
 
-  test('leaves the session of a later connection alone', async () => {
-    const heal = await loseAnswer(() => connect(a, { cleanStart: true }))
-    const later = await subscriber(b, 't', { cleanStart: true })
-    await later.session.detach(QUIETLY)
-    await b.messaging.publishAndWait(messageTo('t', 'kept'))
-    expect(await heal()).toMatchObject({ code: 'TAKEN_OVER' })
-    expect((await connect(b)).client.inbox).toEqual(['kept'])
-  })
+  test.each([false, true])(
+    'leaves the session of a later one alone; new owner: %s',
+    async (moves) => {
+      const heal = await loseAnswer(() => connect(a, { cleanStart: true }))
+      const later = await subscriber(b, 't', { cleanStart: true })
+      await later.session.detach(QUIETLY)
+      await b.messaging.publishAndWait(messageTo('t', 'kept'))
+      if (moves) await cluster.own(0, 'b')
+      expect(await heal()).toMatchObject({ code: 'TAKEN_OVER' })
+      expect((await connect(b)).client.inbox).toEqual(['kept'])
+    },
+  )
 
   test.each(['ab', 'ba'])('wins against an earlier one that waits too: %s', async (order) => {
     const [one, other] = order === 'ab' ? [a, b] : [b, a]
@@ -132,6 +136,20 @@ describe('a shared subscription', () => {
       expect((await connect(b)).client.shared).toEqual(['kept'])
     },
   )
+
+  test('knows its members in a new cluster, whose epochs begin anew', async () => {
+    for (let moves = 0; moves < 5; moves++) await cluster.own(0, 'b')
+    await (await subscriber(b, GROUP)).session.detach(QUIETLY)
+    await b.messaging.publishAndWait(messageTo('t', 'kept'))
+    // An import wants a storage that can adopt, although it adopts nothing for a new cluster.
+    const storage = Object.assign(createMemoryStorage(), { adopt: async () => undefined })
+    const sum = { shards: 0, logs: 0, batches: 0, keys: 0, bytes: 0 }
+    await importFrames(exportFrames(cluster.storage, sum), storage, { forNewCluster: true, sum })
+    cluster = new CoreCluster(storage, 1)
+    const c = cluster.join('c')
+    await cluster.own(0, 'c')
+    expect((await connect(c)).client.shared).toEqual(['kept'])
+  })
 
   test('waits for members that have not joined its new owner yet, and then ends', async () => {
     const slow = await subscriber(a, GROUP, { session: 'slow', expirySeconds: 0 })

@@ -65,6 +65,8 @@ interface StoredMember {
   readonly subscription: StoredSubscription
   /** The connection that joined last. Earlier ones cannot leave for it. */
   readonly attachment?: Attachment
+  /** The data that the attachment counts in: epochs begin anew where it is imported into another cluster. */
+  readonly incarnation?: string
 }
 
 const GROUPS = 'group/'
@@ -117,7 +119,12 @@ export class GroupShard implements HostedGroups {
       const [name = '', session = ''] = key.slice(MEMBERS.length).split('\0')
       const group = this.#groups.get(name)
       if (group === undefined) continue
-      group.members.set(session, awayMember(session, decodeJson<StoredMember>(value)))
+      const stored = decodeJson<StoredMember>(value)
+      const { subscription, incarnation } = stored
+      group.members.set(
+        session,
+        awayMember(session, incarnation === writer.incarnation ? stored : { subscription }),
+      )
       if (!group.hadLiveMembers) this.#waitingSince.delete(group)
     }
   }
@@ -274,7 +281,11 @@ export class GroupShard implements HostedGroups {
   #storeMember(group: Group, { session, subscription, to }: Member): void {
     const { epoch, counter } = to.attachment
     const attachment = { epoch, counter }
-    const stored: StoredMember = { subscription: toStoredSubscription(subscription), attachment }
+    const stored: StoredMember = {
+      subscription: toStoredSubscription(subscription),
+      attachment,
+      incarnation: this.#options.writer.incarnation,
+    }
     this.#options.writer.put(memberKey(group.name, session), encodeJson(stored))
   }
 

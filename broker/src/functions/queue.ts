@@ -19,6 +19,7 @@ import {
   withHeaders,
 } from '../core/queues/headers.ts'
 import type { QueueCounts } from '../core/queues/hosted-queues.ts'
+import type { QueuePolicy } from '../core/queues/queue-policy.ts'
 import type {
   DefineRequest,
   Delayed,
@@ -274,8 +275,7 @@ export class Queue {
       () => {
         this.#isOverflow = false
         if (this.admit(record).kind === 'full') refused = 'full'
-        // Exchanges are what a protocol asks for that wants to hear of it.
-        else if (this.#isOverflow && this.store.policy.deadLetterExchange !== undefined) {
+        else if (this.#isOverflow && tellsOfOverflow(this.store.policy)) {
           refused = 'unkept'
         } else if (stamp !== undefined) this.store.repeats.add(stamp)
       },
@@ -542,7 +542,7 @@ export class Queue {
       own === undefined ? withHeader(record, [HEADER.messageId, Buffer.from(messageId)]) : record
     const stored =
       policy.order === 'group' ? withHeaders(named, { [HEADER.sequence]: String(sequence) }) : named
-    const handle = this.#store(stored, verdict === 'dead-letter')
+    const handle = this.#store(stored, verdict === 'dead-letter' && !isPromised)
     this.counts.sent++
     return { kind: 'stored', messageId, sequence, handle }
   }
@@ -921,6 +921,11 @@ export class Queue {
         return action satisfies never
     }
   }
+}
+
+/** A message that a dead-letter queue takes is kept. An exchange may lead nowhere, and RabbitMQ refuses then too. */
+function tellsOfOverflow({ deadLetterExchange, deadLetterQueue }: QueuePolicy): boolean {
+  return deadLetterExchange !== undefined || deadLetterQueue === undefined
 }
 
 /** Nobody got the message since the receipt was given. */

@@ -27,7 +27,7 @@ export class Reservations {
     const { id, messages, bytes } = request
     if (this.#all.has(id)) return true
     const { policy, nowMs } = this.#store
-    if (admission(policy, size, { length: messages, bytes }) === 'reject') return false
+    if (admission(policy, size, { length: messages, bytes }) !== 'admit') return false
     this.#all.set(id, { ...request, untilMs: nowMs + KEPT_MS })
     this.size += messages
     this.bytes += bytes

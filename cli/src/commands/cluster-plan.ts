@@ -76,8 +76,9 @@ export function asStrict<A extends AskedCluster>(
 ): A {
   const wasStrict = isShared(storageUrl)
     ? lenientUrl(storageUrl) !== storageUrl
-    : settings.includes(STRICT)
-  return wasStrict && asked.storage !== undefined ? { durability: 'strict', ...asked } : asked
+    : settings.findLast((text) => keyOf(text) === keyOf(STRICT)) === STRICT
+  const stays = wasStrict && !asked.unset?.includes(keyOf(STRICT))
+  return stays && asked.storage !== undefined ? { durability: 'strict', ...asked } : asked
 }
 
 function lenientUrl(url: string): string {

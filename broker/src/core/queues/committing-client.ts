@@ -113,7 +113,7 @@ export class CommittingClient implements Committing {
   /** A queue that drops messages to make room is not asked, since it would drop some for a transaction that may fail. */
   #isLimited(queue: string): boolean {
     const { overflow, lengthMax, bytesMax } = this.#options.table.definitionOf(queue)?.policy ?? {}
-    return (lengthMax ?? bytesMax) !== undefined && overflow === 'reject'
+    return (lengthMax ?? bytesMax) !== undefined && overflow !== 'drop-head'
   }
 
   /** They are in the plan, so a stream knows a message whichever broker carries the plan out again. */

@@ -426,3 +426,14 @@ describe('a transaction that sends to streams', () => {
     expect(await read(late)).toEqual(await read(early))
   })
 })
+
+test('a queue that dead-letters its overflow refuses a transaction, and a message that it cannot pass on', async () => {
+  const policy = { lengthMax: 1, overflow: 'dead-letter' } as const
+  await a.queues.client.create('small', { policy, bindings: ['small'] })
+  const state = commit([], ['small'], 'x', 'y')
+  await cluster.clock.advance(1_000)
+  expect(state.outcome).toBe('refused')
+  const publish = () => a.messaging.publishAndWait(messageTo('small', 'z'), { refusable: true })
+  await publish()
+  await expect(publish()).rejects.toMatchObject({ code: 'REFUSED' })
+})

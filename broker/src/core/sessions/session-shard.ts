@@ -162,7 +162,7 @@ export class SessionShard {
 
   attach(request: AttachRequest): Promise<Attached> {
     this.#attaching.add(request)
-    const askedAtMs = Math.floor(this.#options.clock.nowMs()) - (request.waitedMs ?? 0)
+    const askedAtMs = this.#options.clock.wallMs() - (request.waitedMs ?? 0)
     const attached = this.#inTurn(request.session, () => this.#attach(request, askedAtMs))
     return attached.finally(() => this.#attaching.delete(request))
   }
@@ -185,8 +185,9 @@ export class SessionShard {
   /** Ends the connection before, and returns what is left of its session. */
   async #takeOver(request: AttachRequest, askedAtMs: number): Promise<Session | undefined> {
     let session = this.#sessions.get(request.session)
-    // A client that has waited too long connects again, while its first broker goes on asking.
-    if (askedAtMs < (session?.askedAtMs ?? askedAtMs)) {
+    // A client that has waited too long connects again, while its first broker goes on asking. A request that has not
+    // waited always counts, so that a wrong clock locks nobody out.
+    if ((request.waitedMs ?? 0) > 0 && askedAtMs < (session?.askedAtMs ?? askedAtMs)) {
       throw new BrokerError('TAKEN_OVER', 'a later connection has had the session')
     }
     if (session?.connected !== undefined) {
@@ -212,7 +213,7 @@ export class SessionShard {
       return undefined
     }
     const session = newSession(name)
-    session.askedAtMs = Math.floor(this.#options.clock.nowMs())
+    session.askedAtMs = this.#options.clock.wallMs()
     return this.#connect(session, request, false)
   }
 

@@ -35,7 +35,7 @@ export interface Session {
   expirySeconds: number
   connected: Connected | undefined
   opening: Opening | undefined
-  /** When the newest connection first asked this owner, or one before it; monotonic, ms. */
+  /** When the newest connection first asked for it; wall clock, ms. */
   askedAtMs: number | undefined
   /** Wall clock, ms; 0 while connected. */
   detachedAtMs: number
@@ -144,6 +144,7 @@ interface StoredSession {
   expirySeconds: number
   connected: Connected | undefined
   opening: Opening | undefined
+  askedAtMs: number | undefined
   detachedAtMs: number
   will: { message: StoredMessage; delaySeconds: number } | undefined
 }
@@ -164,6 +165,7 @@ export function encodeSession(session: Session): Uint8Array {
     expirySeconds,
     connected,
     opening: session.opening,
+    askedAtMs: session.askedAtMs,
     detachedAtMs,
     will: will && { message: encodeMessage(will.message), delaySeconds: will.delaySeconds },
   }
@@ -182,6 +184,7 @@ export function decodeSession(
     expirySeconds: stored.expirySeconds,
     connected: stored.connected,
     opening: stored.opening,
+    askedAtMs: stored.askedAtMs,
     detachedAtMs: stored.detachedAtMs,
     will: stored.will && {
       message: decodeMessage(stored.will.message),

@@ -61,17 +61,13 @@ export class CoordinatingLink extends TakingLink {
     if (request.name !== 'discharge') {
       throw new Amqp10Error('amqp:not-implemented', `${request.name} to the coordinator`)
     }
-    // Some of its messages may wait for their queue to be made.
-    const { sessions } = this.session.endpoint
-    const turns: Promise<void>[] = []
-    for (const { links, detaching } of sessions) {
-      for (const { turn, begunIn } of [...links.values(), ...detaching]) {
-        if (turn !== undefined) turns.push(turn)
+    for (const { links } of this.session.endpoint.sessions) {
+      for (const { begunIn } of links.values()) {
         if (begunIn !== undefined && request.txnId?.equals(begunIn))
           transactions.get(begunIn)?.spoil('a message is not whole')
       }
     }
-    await Promise.all(turns)
+    await Promise.all(transactions.find(request.txnId).turns)
     const transaction = transactions.find(request.txnId)
     transactions.end(transaction)
     this.#open.delete(transaction)

@@ -67,3 +67,5 @@ export const UNSENT_BYTES_MAX = 32 * 1_048_576
 
 /** Annotations that one disposition leaves: each message of its range gets a copy. */
 export const ANNOTATED_BYTES_MAX = 4 * 1_048_576
+/** The answer to a sender's detach waits so long for the outcomes of its messages, ms. */
+export const DETACH_MS = 5_000

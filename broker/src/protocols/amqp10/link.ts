@@ -48,7 +48,9 @@ export abstract class Link {
   #earlyDetach: Pick<End, 'isClosed'> | undefined
   /** The client has given it this link's handle before it heard our detach. */
   #next: Link | undefined
-  /** We have detached it with an error: no frame of it may follow. */
+  /** It waits for the link before it; `refusal` is what has ended it meanwhile. */
+  #waiting: { refusal?: unknown } | undefined
+  /** We have detached it without waiting for its messages: no frame of it may follow. */
   isCutOff = false
   /** Wall clock, ms. */
   readonly sinceMs: number
@@ -99,10 +101,14 @@ export abstract class Link {
 
   #precede(next: Link): void {
     this.#next = next
+    next.#waiting = {}
   }
 
   async #open(): Promise<void> {
+    const { refusal } = this.#waiting ?? {}
+    this.#waiting = undefined
     try {
+      if (refusal !== undefined) throw refusal
       this.#attached(await this.open())
     } catch (error) {
       this.detach(error)
@@ -169,6 +175,10 @@ export abstract class Link {
   /** Ends it with an error. */
   detach(thrown: unknown, isOrderly = true): void {
     if (this.#state === 'gone') return
+    if (this.#waiting !== undefined) {
+      this.#waiting.refusal = thrown
+      return
+    }
     const error = this.#errorOf(thrown).asComposite
     // The client learns from a link without an end that there is none, and then why. [AMQP 1.0 section 2.6.3]
     if (this.#state === 'attaching') this.#answer(this.role ? { initialDeliveryCount: 0 } : {})
@@ -240,11 +250,6 @@ export abstract class Link {
 
   /** Forgets a message that is not whole. */
   protected abandon(): void {}
-
-  /** Resolves when what the client has sent is on its way; undefined: it is. */
-  get turn(): Promise<void> | undefined {
-    return undefined
-  }
 
   /** Ends it if it gives the client what its user may no longer read. */
   checkAccess(): void {}

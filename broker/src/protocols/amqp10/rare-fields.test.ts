@@ -7,7 +7,7 @@ import {
   messageOf,
 } from '../../testing/amqp10-fixtures.ts'
 import { settle } from '../../testing/virtual-clock.ts'
-import { HANDLE_MAX } from './limits.ts'
+import { DETACH_MS, HANDLE_MAX } from './limits.ts'
 import { type Composite, type CompositeOf, RcvSettleMode, Role, SndSettleMode } from './packets.ts'
 
 let bench: Amqp10Bench
@@ -80,6 +80,9 @@ describe('a transaction', () => {
       await transfer({ settled: true }, FORGED)
       await transfer({ state })
     },
+    'ends its session': async () => {
+      client.raw(frameOf(1, { name: 'begin' }), frameOf(1, { name: 'transfer', handle: 7, state }))
+    },
     'is too large': async () => {
       for (let at = 0; at < 170; at++)
         await transfer({ more: true, ...(at === 0 && { state }) }, Buffer.alloc(100_000))
@@ -148,6 +151,23 @@ describe('a handle', () => {
       expect(await transfer({ handle: 1 })).toMatchObject({ state: { name: 'accepted' } })
     },
   )
+
+  test('is free before a link that waits for it is stolen', async () => {
+    await client.ask(RECEIVER, 'attach')
+    client.raw(...[DETACH, SENDER, { ...SENDER, handle: 2 }].map((each) => frameOf(0, each)))
+    await settle()
+    const its = client.answers.filter((each) => 'handle' in each.said && each.said.handle === 1)
+    expect(its.map((each) => each.said.name)).toEqual(['detach', 'attach', 'detach'])
+  })
+
+  test('is answered although a message is never stored', async () => {
+    await client.ask({ ...SENDER, target: { name: 'target' } }, 'attach')
+    vi.spyOn(bench.broker.queues, 'create').mockReturnValue(new Promise(() => undefined))
+    await transfer({ handle: 1 }, messageOf('m', { name: 'properties', to: text('new') }))
+    expect(await client.ask(DETACH, 'detach')).toBeUndefined()
+    await bench.clock.advance(DETACH_MS)
+    expect(said()).toEqual(['detach'])
+  })
 
   test('has no endless line of links', async () => {
     const pair = Buffer.concat([frameOf(0, SENDER), frameOf(0, DETACH)])

@@ -6,7 +6,7 @@ import type { PublishConfirm, PublishOutcome } from '../../core/message.ts'
 import type { ByteReader } from '../shared/byte-reader.ts'
 import { DIRECT_REPLIES } from '../shared/reply-to.ts'
 import { Amqp10Error, asAmqp10Error } from './errors.ts'
-import { BEGUN_BYTES_MAX, CREDIT, MESSAGE_BYTES_MAX } from './limits.ts'
+import { BEGUN_BYTES_MAX, CREDIT, DETACH_MS, MESSAGE_BYTES_MAX } from './limits.ts'
 import { type End, Link } from './link.ts'
 import { PublishedMessage, SentMessage } from './mapping.ts'
 import { type Composite, type CompositeOf, RcvSettleMode } from './packets.ts'
@@ -122,7 +122,14 @@ export abstract class TakingLink extends Link {
   protected override whenSettled(): Promise<void> | undefined {
     if (this.underWay === 0) return undefined
     return new Promise((resolve) => {
-      this.#onSettled = resolve
+      const timer = this.session.endpoint.services.clock.after(DETACH_MS, () => {
+        this.isCutOff = true
+        resolve()
+      })
+      this.#onSettled = () => {
+        timer.cancel()
+        resolve()
+      }
     })
   }
 
@@ -230,10 +237,6 @@ export class ReceivingLink extends TakingLink {
     return this.attach.rcvSettleMode === RcvSettleMode.second
   }
 
-  override get turn(): Promise<void> | undefined {
-    return this.#turn
-  }
-
   protected took(message: Buffer, sent: Sent): void {
     const { deliveryId, settled, txnId, deliveryTag, messageFormat } = sent
     const { endpoint } = this.session
@@ -254,7 +257,9 @@ export class ReceivingLink extends TakingLink {
     const turn = this.#turn === undefined ? publish() : this.#turn.then(publish)
     if (turn === undefined) return
     this.#turn = turn
+    const turns = endpoint.transactions.get(txnId)?.turns.add(turn)
     void turn.then(() => {
+      turns?.delete(turn)
       if (this.#turn === turn) this.#turn = undefined
     })
   }

@@ -100,7 +100,9 @@ export class SendingLink extends Link implements DeliveringLink {
     }
     if (!resolved.isLookup) await this.#consume(resolved)
     const { terminus } = resolved
-    this.#steal(resolved)
+    const isShared = terminus.capabilities?.includes('shared') === true
+    const isSubscription = resolved.ends === 'when-closed' && !resolved.isLookup && !isShared
+    stealFromOthers(endpoint, this.attach, isSubscription)
     const timeout = this.#keptMs / 1_000
     const mode = this.#isSettled ? SndSettleMode.settled : SndSettleMode.unsettled
     return {
@@ -114,20 +116,12 @@ export class SendingLink extends Link implements DeliveringLink {
     }
   }
 
-  #steal({ terminus, ends, isLookup }: ResolvedSource): void {
-    const isShared = terminus.capabilities?.includes('shared') === true
-    const isSubscription = ends === 'when-closed' && !isLookup && !isShared
-    stealFromOthers(this.session.endpoint, this.attach, isSubscription)
-  }
-
   /** A client that gives credit to a subscription which it has looked up wants its messages. */
   async #takeUp(found: ResolvedSource): Promise<void> {
     this.#resolved = { ...found, isLookup: false }
     await this.#consume(found).catch((error: unknown) => this.detach(error))
     this.#takingUp = undefined
-    if (this.isGone) return
-    this.#steal(this.#resolved)
-    this.#goOn()
+    if (!this.isGone) this.#goOn()
   }
 
   async #consume({ queue, isBrowser, selector, stream }: ResolvedSource): Promise<void> {

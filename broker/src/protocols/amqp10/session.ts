@@ -123,6 +123,11 @@ export class Session {
       if (known === undefined || known.condition === 'amqp:decode-error') throw error
       this.close(known)
     }
+    // The coordinator may be in another session.
+    if (this.#isEnded && 'state' in composite && composite.state?.name === 'transactionalState')
+      this.endpoint.transactions
+        .get(composite.state.txnId)
+        ?.spoil('a part was lost with its session')
   }
 
   #handle(composite: Composite, reader: ByteReader): void {

@@ -35,6 +35,8 @@ export class Transaction {
   readonly id: Buffer
   /** The state of the messages that it has taken. */
   readonly accepted: Composite
+  /** Its messages that wait for a queue to be made, on links that may be gone. */
+  readonly turns = new Set<Promise<void>>()
   readonly #endpoint: Endpoint
   #messages: { readonly message: Message; readonly routing: Routing }[] = []
   /** Direct replies are never stored, and must not tell of a transaction that failed. */

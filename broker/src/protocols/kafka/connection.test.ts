@@ -239,6 +239,8 @@ describe('Produce', () => {
   test('is told when storage is full, and held up when it nearly is', async () => {
     bench.logs.level = 1
     expect(await produce(batchOf(['a=1']))).toMatchObject({ errorCode: ERROR.KAFKA_STORAGE_ERROR })
+    const old = await client.ask(PRODUCE, 3, producing(batchOf(['a=1'])))
+    expect(JSON.stringify(old)).toContain(`"errorCode":${ERROR.NOT_LEADER_OR_FOLLOWER},`)
     bench.logs.level = 0.9
     const before = client.answers.length
     client.send(PRODUCE, 7, producing(batchOf(['a=1'])))

@@ -12,6 +12,7 @@ import {
 } from '../codec/transaction-apis.ts'
 import { ERROR } from '../errors.ts'
 import { GROUPS_MAX } from '../limits.ts'
+import { Group } from './group.ts'
 
 vi.mock('../limits.ts', async (original) => ({ ...(await original()), GROUPS_MAX: 8 }))
 
@@ -176,4 +177,17 @@ test('groups expire, however many more there are than stay in memory', async () 
   await bench.logs.clock.advance(1_001)
   await coordinator.expire()
   expect(await coordinator.all()).toEqual([])
+})
+
+test.each([
+  ['STALE_MEMBER_EPOCH', 5, 'ILLEGAL_GENERATION'],
+  ['STALE_MEMBER_EPOCH', 6, 'STALE_MEMBER_EPOCH'],
+  ['REBALANCE_IN_PROGRESS', 3, 'NONE'],
+] as const)("a group's %s is told to TxnOffsetCommit %i as %s", async (said, version, told) => {
+  const who = await inTransaction(1)
+  const group = vi.spyOn(Group.prototype, 'commitError').mockReturnValue(ERROR[said])
+  const topics = topicsWith(0, 2).map((topic) => ({ ...topic, topicId: '0'.repeat(32) }))
+  const answer = await writer.ask(TXN_OFFSET_COMMIT, version, { ...who, memberId: 'm', topics })
+  group.mockRestore()
+  expect(answer.topics[0]?.partitions[0]?.errorCode).toBe(ERROR[told])
 })

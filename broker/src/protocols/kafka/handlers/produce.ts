@@ -106,7 +106,10 @@ async function append(call: Call, appending: Appending): Promise<Partition> {
   const { fault, records = [] } = appended
   const errorMessage = MESSAGES[fault] ?? null
   const recordErrors = records.map((batchIndex) => ({ batchIndex, message: errorMessage }))
-  return { ...refused(one, APPEND_FAULT[fault]), recordErrors, errorMessage }
+  // Clients know this code from version 4 on, and try again after either.
+  const isUnknown = APPEND_FAULT[fault] === ERROR.KAFKA_STORAGE_ERROR && header.version < 4
+  const code = isUnknown ? ERROR.NOT_LEADER_OR_FOLLOWER : APPEND_FAULT[fault]
+  return { ...refused(one, code), recordErrors, errorMessage }
 }
 
 const MESSAGES: Partial<Record<AppendFault, string>> = {

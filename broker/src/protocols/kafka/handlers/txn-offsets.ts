@@ -15,7 +15,7 @@ type Response = ResponseOf<typeof TXN_OFFSET_COMMIT>
 
 export async function commitTxnOffsets(call: Call, request: Request): Promise<Response> {
   const found = await groupAt(call, request.groupId)
-  const refusal = typeof found === 'number' ? found : refusalOf(found, request)
+  const refusal = typeof found === 'number' ? found : refusalOf(found, request, call.header.version)
   const topics = request.topics.map((asked) => {
     const { name, topicId, partitions } = asked
     const topic = topicOf(call, asked)
@@ -48,14 +48,17 @@ export async function commitTxnOffsets(call: Call, request: Request): Promise<Re
 }
 
 /** A request that names no member is taken for the group's (KIP-447 came later). */
-function refusalOf({ group }: CoordinatedGroup, request: Request): number {
+function refusalOf({ group }: CoordinatedGroup, request: Request, version: number): number {
   const { transactionalId, memberId, generationId } = request
   if (!isTransactionalId(transactionalId)) return ERROR.INVALID_REQUEST
   if (memberId === '' && generationId < 0) return ERROR.NONE
-  return group.commitError(request, generationId)
+  const code = group.commitError(request, generationId)
+  // Java's producer is of no more use after a code that this API does not have.
+  if (code === ERROR.REBALANCE_IN_PROGRESS) return ERROR.NONE
+  return code === ERROR.STALE_MEMBER_EPOCH && version < IDS_FROM ? ERROR.ILLEGAL_GENERATION : code
 }
 
-/** Topics are named by their ids from here on. */
+/** Topics are named by their ids from here on, and a member's epoch can be stale (KIP-1319). */
 const IDS_FROM = 6
 
 function topicOf({ services, header }: Call, { name, topicId }: Request['topics'][number]) {

@@ -37,6 +37,8 @@ export class Bridge {
   readonly #kept: KeptConnection
   #conversation: Conversation | undefined
   #isPrepared = false
+  /** New filters whose retained messages are not all in the session yet. */
+  readonly #uncopied = new Set<string>()
   /** The bit is no part of the standard: some brokers refuse it as an unknown version. */
   #hasBridgeBit: boolean
 
@@ -73,9 +75,11 @@ export class Bridge {
       const gone = session.filters().filter((filter) => !filters.has(filter))
       if (gone.length > 0) await session.unsubscribe(gone)
       if (wanted.length === 0) return
-      const existed = await session.subscribe(wanted)
-      for (const [at, subscription] of wanted.entries()) {
-        if (existed[at] === true) continue
+      const known = new Set(session.filters())
+      for (const filter of filters) if (!known.has(filter)) this.#uncopied.add(filter)
+      await session.subscribe(wanted)
+      for (const subscription of wanted) {
+        if (!this.#uncopied.has(subscription.filter)) continue
         await messaging.retainedPages(subscription.filter, async (kept) => {
           const messages = kept.flatMap((stored) => {
             const qos = effectiveQos(stored, [subscription])
@@ -85,6 +89,7 @@ export class Bridge {
           if (messages.length > 0) await session.enqueue(messages)
           return true
         })
+        this.#uncopied.delete(subscription.filter)
       }
     } finally {
       await session.detach({ publishWill: false, expirySeconds: undefined })

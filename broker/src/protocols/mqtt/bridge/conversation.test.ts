@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { settingValue } from '@robust/proto'
 import type { IConnackPacket } from 'mqtt-packet'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { policyOf } from '../../../mqtt.ts'
 import { type CoreNode, messageTo } from '../../../testing/core-cluster.ts'
 import { type Connected, MqttBench } from '../../../testing/mqtt-bench.ts'
@@ -38,6 +38,7 @@ const rule = (filter: string, prefix = '') => ({ filter, qos: 1, prefix })
 async function remoteOf(
   rules: object,
   properties: IConnackPacket['properties'] = {},
+  granted = [1],
 ): Promise<RawClient> {
   const url = `mqtt://127.0.0.1:${(server.address() as AddressInfo).port}`
   const stored = { url, protocol: 5, in: [rule('in/#', 'site/')], ...rules }
@@ -58,7 +59,7 @@ async function remoteOf(
   await remote.next('connect')
   remote.send({ cmd: 'connack', sessionPresent: true, reasonCode: 0, returnCode: 0, properties })
   const { messageId = 0 } = await remote.next('subscribe')
-  remote.send({ cmd: 'suback', messageId, granted: [1] })
+  remote.send({ cmd: 'suback', messageId, granted })
   return remote
 }
 
@@ -168,4 +169,19 @@ test('Bridge sends no address of another protocol as a topic that ends its conne
   await expect.poll(() => bridge.status.state).toBe('connected')
   node.messaging.publish(messageTo('out/c#/a+b\t', 'x'), undefined)
   expect((await remote.next('publish')).topic).toBe('there/out/c\ufffd/a\ufffdb\ufffd')
+})
+
+test('Bridge asks again for a filter that was refused', async () => {
+  const remote = await remoteOf({ in: [rule('a'), rule('b')] }, {}, [1, 0x97])
+  await expect.poll(() => bridge.status.state).toBe('connected')
+  await bench.advance(30_000)
+  expect((await remote.next('subscribe')).subscriptions).toMatchObject([{ topic: 'b' }])
+})
+
+test('Bridge copies retained messages although its first look for them fails', async () => {
+  await node.messaging.publishAndWait(messageTo('out/a', 'x', { retain: true }))
+  vi.spyOn(node.messaging, 'retainedPages').mockRejectedValueOnce(new Error('no owner'))
+  const remote = remoteOf({ out: [rule('out/#')] })
+  await bench.advance(1_500)
+  expect((await (await remote).next('publish')).topic).toBe('out/a')
 })

@@ -9,7 +9,7 @@ import type { AttachedSession } from '../../../core/attached-session.ts'
 import { plainFilter } from '../../../core/groups/shared-filter.ts'
 import { type Message, ownCopy, type Subscription } from '../../../core/message.ts'
 import { filterMatches, type Messaging } from '../../../core/messaging.ts'
-import type { Clock } from '../../../core/ports/clock.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { Delivery } from '../../../core/ports/connections.ts'
 import { Latencies } from '../../../core/ports/telemetry.ts'
 import { encode } from '../codec/encode.ts'
@@ -61,6 +61,8 @@ export const FOREVER_SECONDS = 0xffff_ffff
 export const BRIDGE_USER = '$bridge'
 
 const ANSWER_MS = 10_000
+/** A refusal may pass, as that of a side whose storage is full. */
+const SUBSCRIBE_AGAIN_MS = 30_000
 /** A week: so long may a bridge be away and the other side keeps what waits for it. */
 const REMOTE_EXPIRY_SECONDS = 7 * 86_400
 /** mosquitto takes so many by default. Before MQTT 5 it cannot say so: it acknowledges more, and drops them. */
@@ -87,6 +89,7 @@ export class Conversation implements PacketSink {
   #suback: ((packet: SubackPacket) => void) | undefined
   #unsuback: (() => void) | undefined
   #flow: Flow | undefined
+  #again: Timer | undefined
   isVersionRefused = false
   /** The present rules first, then the former ones. */
   readonly #rules: Readonly<Record<'in' | 'out', readonly BridgeRule[]>>
@@ -150,6 +153,7 @@ export class Conversation implements PacketSink {
   async end(): Promise<void> {
     const flow = this.#flow
     this.#flow = undefined
+    this.#again?.cancel()
     if (flow !== undefined) {
       this.#connection.send({ kind: 'disconnect', reasonCode: 0, properties: {} })
     }
@@ -294,8 +298,8 @@ export class Conversation implements PacketSink {
     await answer
   }
 
-  async #subscribe(): Promise<readonly string[]> {
-    const { in: rules, protocol } = this.#definition
+  async #subscribe(rules = this.#definition.in): Promise<readonly string[]> {
+    const { protocol } = this.#definition
     if (rules.length === 0) return []
     const subscriptions = rules.map(({ filter, qos }) => ({
       filter,
@@ -312,7 +316,13 @@ export class Conversation implements PacketSink {
     const { reasonCodes } = await answer
     const isRefused = (code: number): boolean => code >= ReasonCode.unspecifiedError
     if (protocol === 5 && reasonCodes.length !== rules.length) throw new Error('a bad SUBACK')
-    return rules.flatMap(({ filter }, at) => (isRefused(reasonCodes[at] ?? 0) ? [filter] : []))
+    const refused = rules.filter((_, at) => isRefused(reasonCodes[at] ?? 0))
+    if (refused.length > 0) {
+      this.#again = this.#services.clock.after(SUBSCRIBE_AGAIN_MS, () => {
+        this.#subscribe(refused).catch((error: Error) => this.#connection.close(error.message))
+      })
+    }
+    return refused.map(({ filter }) => filter)
   }
 
   /** At most once, what is published while both sides are there. */

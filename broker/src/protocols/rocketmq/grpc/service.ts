@@ -67,12 +67,17 @@ function handlersOf(options: GrpcServiceOptions): Handlers {
     <Asked, Told extends { status: Status | undefined }>(
       handler: (call: GrpcCall, asked: Asked) => Promise<Told>,
       none: Omit<Told, 'status'>,
+      echo?: (asked: Asked) => Partial<Told>,
     ): Handler<Asked, Told> =>
     async (called) => {
       try {
         called.write(await handler(await open(called.headers, NEVER), called.request))
       } catch (error) {
-        called.write({ ...none, status: statusOf(error, onFault) } as Told)
+        called.write({
+          ...none,
+          ...echo?.(called.request),
+          status: statusOf(error, onFault),
+        } as Told)
       }
       called.end()
     }
@@ -99,7 +104,12 @@ function handlersOf(options: GrpcServiceOptions): Handlers {
     endTransaction: unary(endTransaction, {}),
     receiveMessage: streaming(receiveMessage),
     ackMessage: unary(ackMessage, { entries: [] }),
-    changeInvisibleDuration: unary(changeInvisibleDuration, { receiptHandle: '' }),
+    // Java's client takes the handle of the answer before it looks at the status.
+    changeInvisibleDuration: unary(
+      changeInvisibleDuration,
+      { receiptHandle: '' },
+      ({ receiptHandle }) => ({ receiptHandle }),
+    ),
     forwardMessageToDeadLetterQueue: unary(forwardToDeadLetters, {}),
     pullMessage: streaming(pullMessage),
     updateOffset: unary(updateOffset, {}),
