@@ -22,8 +22,11 @@ export function likeParts(pattern: string, escapeBy: string | undefined): LikePa
   return parts
 }
 
-/** Goes back to the last `%` only, so that the time is bounded by the product of the lengths. */
-export function isLike(text: readonly string[], parts: readonly LikePart[]): boolean {
+const STEPS_BACK_MAX = 1_000_000
+
+/** Goes back to the last `%` only. Undefined: it has gone back too far in all, since the product of both lengths is no bound. */
+export function isLike(text: readonly string[], parts: readonly LikePart[]): boolean | undefined {
+  let stepsBack = STEPS_BACK_MAX + text.length
   let at = 0
   let part = 0
   let many = -1
@@ -37,6 +40,8 @@ export function isLike(text: readonly string[], parts: readonly LikePart[]): boo
       at++
       part++
     } else if (many >= 0) {
+      stepsBack -= at - resume
+      if (stepsBack < 0) return undefined
       part = many + 1
       at = ++resume
     } else return false

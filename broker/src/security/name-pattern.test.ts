@@ -21,6 +21,7 @@ describe('namePattern', () => {
     ['too long', 'a'.repeat(1_025)],
     ['one that repetitions make so', '(\\pL{1000})'.repeat(90)],
     ['the same within each other', `(${'[a-z]?'.repeat(100)}){1000}`],
+    ['the same any number of times', '(a{999}b{999}){0,}'],
     ['the same behind a bracket that is quoted', `\\Q[\\E${'a{1000}'.repeat(100)}]`],
   ])('%s is refused before it costs anything', (_what, pattern) => {
     const beganMs = performance.now()

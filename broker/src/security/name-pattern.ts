@@ -39,7 +39,7 @@ function writtenOut(text: string): number {
       last = 1
     } else {
       const before = last
-      last *= Number(most || least)
+      last *= Math.max(1, Number(most || least))
       more = last - before
     }
     lengths.push((lengths.pop() ?? 0) + more)

@@ -27,7 +27,7 @@ const change = fc
       else if (what === 'node' && isGone) whole.nodesRemoved.push(at)
       else if (what === 'node') whole.nodesChanged.push({ nodeId: at, nodeEpoch: number })
       else if (isGone) whole.resourcesRemoved.push(key)
-      else whole.resourcesChanged.push({ ...key, version: number })
+      else whole.resourcesChanged.push({ ...key, version: number, value: '{}' })
     }
     return whole as unknown as wire.Change
   })

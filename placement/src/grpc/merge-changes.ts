@@ -4,6 +4,8 @@ import type { NumberedChange } from './change-ring.ts'
 
 /** Nodes, shards and resources in one message: encoded in a few milliseconds. */
 const ITEMS_MAX = 2_000
+/** Characters of values after which a message ends, however few they are: gRPC refuses one that is too large. */
+export const MESSAGE_CHARACTERS_MAX = 1024 * 1024
 
 /** In as few messages as may be, in order, each with the index of the last change in it. */
 export function mergeChanges(changes: readonly NumberedChange[]): NumberedChange[] {
@@ -15,7 +17,12 @@ export function mergeChanges(changes: readonly NumberedChange[]): NumberedChange
     open = new Merge()
   }
   for (const each of changes) {
-    if (open.items >= ITEMS_MAX || !open.fits(each.change)) close()
+    if (
+      open.items >= ITEMS_MAX ||
+      open.characters >= MESSAGE_CHARACTERS_MAX ||
+      !open.fits(each.change)
+    )
+      close()
     open.add(each.change)
     index = each.index
   }
@@ -30,6 +37,7 @@ interface Entry {
 }
 
 class Merge {
+  characters = 0
   readonly #nodes = new Map<string, wire.Node | undefined>()
   readonly #shards = new Map<number, wire.Shard>()
   readonly #resources = new Map<string, Entry>()
@@ -50,7 +58,10 @@ class Merge {
     for (const node of change.nodesChanged) this.#nodes.set(node.nodeId, node)
     for (const shard of change.shardsChanged) this.#shards.set(shard.shard, shard)
     for (const key of change.resourcesRemoved) this.#resources.set(pathOf(key), { key })
-    for (const now of change.resourcesChanged) this.#resources.set(pathOf(now), { key: now, now })
+    for (const now of change.resourcesChanged) {
+      this.#resources.set(pathOf(now), { key: now, now })
+      this.characters += now.value.length
+    }
   }
 
   take(): wire.Change {

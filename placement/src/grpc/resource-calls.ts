@@ -1,4 +1,5 @@
 /** Resources by compare-and-set: what is asked is checked, proposed once, and answered after the commit. */
+
 import type { SettingName, placement as wire } from '@robust/proto'
 import type { Leadership } from '../controllers/leadership.ts'
 import { PlacementError } from '../errors.ts'
@@ -12,6 +13,7 @@ import {
 import type { MetadataMachine } from '../replication/metadata-machine.ts'
 import type { Proposer } from '../replication/proposer.ts'
 import { refusalOfValue } from '../resources/values.ts'
+import { MESSAGE_CHARACTERS_MAX } from './merge-changes.ts'
 
 export interface ResourceCallsOptions {
   readonly machine: MetadataMachine
@@ -78,15 +80,21 @@ export async function listResources(
   if (tenant === undefined && namePrefix !== '') throw invalid('name_prefix needs a tenant')
   const limit = Math.min(pageSize === 0 ? PAGE_DEFAULT : pageSize, PAGE_MAX)
   await linearizable(options)
-  const resources = options.machine.state.resources.page(kind, {
+  const page = options.machine.state.resources.page(kind, {
     prefix: tenant === undefined ? '' : keyOf(tenant, namePrefix),
     after: pageToken,
     limit,
   })
+  let room = MESSAGE_CHARACTERS_MAX
+  const resources = page.filter(({ value }) => {
+    const fits = room > 0
+    room -= value.length
+    return fits
+  })
   const last = resources.at(-1)
-  const isFull = last !== undefined && resources.length === limit
+  const isFull = last !== undefined && (page.length === limit || resources.length < page.length)
   return {
-    resources: [...resources],
+    resources,
     nextPageToken: isFull ? keyOf(last.tenant, last.name) : '',
   }
 }

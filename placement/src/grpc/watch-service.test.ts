@@ -191,6 +191,16 @@ describe('WatchService', () => {
     expect(call.kinds.filter((kind) => kind === 'resources').length).toBeGreaterThan(3)
   })
 
+  it('sends large resources a few at a time, as pages and as changes', async () => {
+    const { topic, watch } = setUp({})
+    const early = await watch(new FakeCall())
+    for (let i = 0; i < 40; i += 1) topic(`t${i}`, `"${'x'.repeat(60_000)}"`)
+    const late = await watch(new FakeCall())
+    await expect.poll(() => late.kinds.at(-1)).toBe('caughtUp')
+    expect(early.kinds.filter((kind) => kind === 'change')).toHaveLength(3)
+    expect(late.kinds.filter((kind) => kind === 'resources')).toHaveLength(3)
+  })
+
   it('sends no page to a stream that is full', async () => {
     const { topic, watch } = setUp({ pageResources: 1 })
     for (let i = 0; i < 5; i += 1) topic(`t${i}`, '1')

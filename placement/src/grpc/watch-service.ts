@@ -16,7 +16,7 @@ import { type MetadataChange, revisionOf } from '../metadata/state.ts'
 import type { MetadataMachine } from '../replication/metadata-machine.ts'
 import { ChangeRing, type NumberedChange } from './change-ring.ts'
 import { toStatus } from './error-status.ts'
-import { mergeChanges } from './merge-changes.ts'
+import { MESSAGE_CHARACTERS_MAX, mergeChanges } from './merge-changes.ts'
 import { toWireChange, toWireMetadata } from './wire.ts'
 
 export interface WatchServiceOptions {
@@ -153,10 +153,14 @@ export class WatchService {
     if (owed === undefined || watcher.isFull) return
     const resources: Resource[] = []
     let last = false
-    while (resources.length < this.#limits.pageResources && !last) {
+    let room = MESSAGE_CHARACTERS_MAX
+    while (resources.length < this.#limits.pageResources && room > 0 && !last) {
       const next = owed.next()
       if (next.done === true) last = true
-      else resources.push(next.value)
+      else {
+        resources.push(next.value)
+        room -= next.value.value.length
+      }
     }
     this.#send(watcher, this.#revision, { $case: 'resources', value: { resources, last } })
     if (!last) return

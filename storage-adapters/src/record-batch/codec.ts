@@ -134,15 +134,16 @@ export function decodeRecordBatch(batch: Uint8Array, recordsMax?: number): Store
   return decodeRecords(batch, { bytes: batch, from: batchHeaderBytes }, recordsMax)
 }
 
-/** The records of the batch, which are not compressed in these bytes. Throws RecordBatchError MALFORMED. */
+/** The records of the batch, which are not compressed in these bytes. Throws RecordBatchError: MALFORMED, TOO_LARGE. */
 export function decodeRecords(
   batch: Uint8Array,
-  content: { readonly bytes: Uint8Array; readonly from: number },
+  content: { readonly bytes: Uint8Array; readonly from: number; readonly headersMax?: number },
   recordsMax = Number.POSITIVE_INFINITY,
 ): StoredRecord[] {
   const { buffer, byteOffset, byteLength } = content.bytes
   const bytes = Buffer.from(buffer, byteOffset, byteLength)
   const reader = new RecordReader(bytes, content.from)
+  reader.headersLeft = content.headersMax ?? bytes.length
   const count = Math.min(recordCount(batch), recordsMax)
   const firstOffset = baseOffset(batch)
   const firstTimestamp = baseTimestamp(batch)
@@ -200,6 +201,7 @@ export function misnumberedRecords(batch: Uint8Array): number[] {
 
 class RecordReader {
   position: number
+  headersLeft = 0
   readonly #bytes: Buffer
 
   constructor(bytes: Buffer, position: number) {
@@ -261,6 +263,10 @@ class RecordReader {
     const count = this.varint()
     if (count === 0) return noHeaders
     if (count < 0) throw malformed('A record has a negative number of headers')
+    if (count > this.#bytes.length - this.position) throw malformed('Headers run past the batch')
+    this.headersLeft -= count
+    if (this.headersLeft < 0)
+      throw new RecordBatchError('TOO_LARGE', 'The batch has too many headers')
     const headers: RecordHeader[] = []
     for (let index = 0; index < count; index += 1) {
       const length = this.varint()

@@ -238,3 +238,15 @@ describe('openRecordBatch', () => {
     expect(() => openRecordBatch(many)).toThrow(expect.objectContaining({ fault: 'TOO_LARGE' }))
   })
 })
+
+test('a batch with more than a million headers is too large to be looked into', () => {
+  const record = {
+    timestamp: 1,
+    key: null,
+    value: null,
+    headers: Array(1_000_001).fill(['', Buffer.alloc(0)]),
+  }
+  expect(() =>
+    openRecordBatch(encodeRecordBatch([record], { baseOffset: 0, leaderEpoch: 0 })),
+  ).toThrow('too many headers')
+})

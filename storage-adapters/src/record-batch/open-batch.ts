@@ -16,9 +16,10 @@ import {
   recordCount,
 } from './record-batch.ts'
 
-/** Uncompressed bytes of one batch, and its records: each becomes an object. */
+/** Uncompressed bytes of one batch, its records and their headers: each becomes an object. */
 const BYTES_MAX = 16 * 1024 * 1024
 const RECORDS_MAX = 200_000
+const headersMax = 1_000_000
 
 /** The codecs by the low bits of a batch's attributes; 0 is none. */
 const READERS: Readonly<Record<number, (bytes: Uint8Array) => Buffer>> = {
@@ -37,10 +38,14 @@ export function openRecordBatch(batch: Uint8Array): StoredRecord[] {
   if (recordCount(batch) > RECORDS_MAX) {
     throw new RecordBatchError('TOO_LARGE', `The batch has more than ${RECORDS_MAX} records`)
   }
-  if (codec === 0) return decodeRecords(batch, { bytes: batch, from: batchHeaderBytes })
+  if (codec === 0) return decodeRecords(batch, { bytes: batch, from: batchHeaderBytes, headersMax })
   const read = READERS[codec]
   if (read === undefined) throw new RecordBatchError('MALFORMED', `There is no codec ${codec}`)
-  return decodeRecords(batch, { bytes: read(batch.subarray(batchHeaderBytes)), from: 0 })
+  return decodeRecords(batch, {
+    bytes: read(batch.subarray(batchHeaderBytes)),
+    from: 0,
+    headersMax,
+  })
 }
 
 /** Reads frames of the codec into a buffer of just their size. Throws RecordBatchError: TOO_LARGE, MALFORMED. */

@@ -2,6 +2,7 @@
  * Compaction by key of a piece of a log, batch by batch: of each key the newest record is kept, offsets stay
  * as they are, and what an aborted transaction wrote goes. No I/O.
  */
+import { createHash } from 'node:crypto'
 import {
   attributes,
   baseOffset,
@@ -16,6 +17,7 @@ import {
   RecordBatchError,
   type StoredRecord,
 } from '@robust/storage-adapters'
+import { recordBytes } from '../queues/headers.ts'
 
 /** The newest offset of each key. Bounded: when it is full, a compaction ends where it got to. */
 export class NewestOffsets {
@@ -140,8 +142,24 @@ function decodable(batch: Uint8Array): StoredRecord[] | undefined {
   }
 }
 
+const KEY_BYTES_MAX = 128
+
+/** Long keys count by their digest: V8 hashes a long text by its length alone. No short key has the first character. */
 function textOf(key: Uint8Array): string {
+  if (key.length > KEY_BYTES_MAX)
+    return `\u0100${createHash('sha256').update(key).digest('binary')}`
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1')
+}
+
+function rewrittenBytes(batch: Uint8Array, records: readonly StoredRecord[]): number {
+  if (records.length === 0) return 0
+  if ((attributes(batch) & batchAttribute.compressionMask) === 0)
+    return batch.length - batchHeaderBytes
+  // Lengths, offset and time take some bytes of each record and header.
+  return records.reduce(
+    (sum, record) => sum + recordBytes(record) + 10 + 2 * record.headers.length,
+    0,
+  )
 }
 
 interface Open {
@@ -174,7 +192,7 @@ class Merger {
   /** `whole`: no record of the batch is missing. */
   add(batch: Uint8Array, records: readonly StoredRecord[], whole: boolean): void {
     const logAppendTime = attributes(batch) & batchAttribute.logAppendTime
-    const bytes = records.length === 0 ? 0 : batch.length - batchHeaderBytes
+    const bytes = rewrittenBytes(batch, records)
     if (!this.#takes(bytes, records.length > 0 ? logAppendTime : undefined)) this.#flush()
     const base = baseOffset(batch)
     this.#open ??= {

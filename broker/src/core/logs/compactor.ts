@@ -154,9 +154,13 @@ async function cleanGroup(log: PartitionLog, options: CleanGroup): Promise<boole
   for (const segment of group) {
     const isCleaned = await eachSlice(log, segment, {
       ...options,
-      visit: (batches) => {
-        for (const batch of batches) cleaner.add(batch)
-        return replacing.add(cleaner.take())
+      visit: async (batches) => {
+        // Small compressed batches can become large ones, which must not pile up.
+        for (const batch of batches) {
+          cleaner.add(batch)
+          if (!(await replacing.add(cleaner.take()))) return false
+        }
+        return true
       },
     })
     if (!isCleaned) return false

@@ -204,7 +204,7 @@ function valuesOfChange(group: string, change: GroupChange): Values | undefined 
     if (bytes > GROUP_CHANGE_BYTES_MAX) return
     const encoded = encodeJson(value)
     values.push([key, encoded])
-    bytes += key.length + encoded.length
+    bytes += Buffer.byteLength(key) + encoded.length
   }
   try {
     for (const offset of commit) put(committedKey(group, offset), offset)
@@ -214,7 +214,7 @@ function valuesOfChange(group: string, change: GroupChange): Values | undefined 
     if (!(error instanceof RangeError)) throw error
     return undefined
   }
-  for (const offset of forget) values.push([committedKey(group, offset), null])
+  for (const offset of new Set(forget)) values.push([committedKey(group, offset), null])
   if (state === null) values.push([stateKey(group), null])
   return bytes > GROUP_CHANGE_BYTES_MAX ? undefined : values
 }

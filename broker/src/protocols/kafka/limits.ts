@@ -54,3 +54,9 @@ export const OFFSETS_CHECK_MS = 600_000
 export const SHARE_SESSIONS_MAX = 10_000
 /** That they read, together: some 20 MB. */
 export const SHARE_SESSION_PARTITIONS_MAX = 100_000
+/** Assignors that a member of a classic group offers. */
+export const MEMBER_PROTOCOLS_MAX = 32
+export const SUBTOPOLOGIES_MAX = 1_000
+/** How often a topology names a topic. */
+export const TOPOLOGY_TOPICS_MAX = 10_000
+export const TOPOLOGY_TASKS_MAX = 50_000

@@ -23,10 +23,14 @@ export function dueAt(properties: Properties, nowMs: number): number | undefined
   for (const [name, value] of properties) {
     const number = Number(value)
     if (!Number.isFinite(number) || value === '') continue
-    if (name === PROPERTY.deliverMs) return number
-    if (name === PROPERTY.delayMs) return nowMs + number
-    if (name === PROPERTY.delaySeconds) return nowMs + number * SECOND
+    if (name === PROPERTY.deliverMs) return timeOf(number)
+    if (name === PROPERTY.delayMs) return timeOf(nowMs + number)
+    if (name === PROPERTY.delaySeconds) return timeOf(nowMs + number * SECOND)
     if (name === PROPERTY.delayLevel && number > 0) return nowMs + levelMs(Math.floor(number))
   }
   return undefined
+}
+
+function timeOf(ms: number): number {
+  return Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER)
 }

@@ -76,7 +76,7 @@ function checkName(name: string): void {
   }
 }
 
-const NUMBER = /^[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d{1,3})?$/i
+const NUMBER = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(e[+-]?\d{1,3})?$/i
 
 function checkValue(name: string, value: AttributeValue): void {
   const { DataType, StringValue, BinaryValue, StringListValues, BinaryListValues } = value

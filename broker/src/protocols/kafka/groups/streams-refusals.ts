@@ -1,5 +1,6 @@
 /** Checks of streams group requests that need no group, with Kafka's error messages. */
 import { ERROR } from '../errors.ts'
+import { SUBTOPOLOGIES_MAX, TOPOLOGY_TOPICS_MAX } from '../limits.ts'
 import type { Refusal } from './consumer-group.ts'
 import { JOINS, LEAVES_FOR_A_WHILE } from './roster.ts'
 import type { StreamsHeartbeat } from './streams-heartbeat.ts'
@@ -56,6 +57,9 @@ export function topologyRefusal(
     errorMessage,
   })
   const { subtopologies } = topology
+  const mentions = subtopologies.flatMap((one) => Object.values(one).filter(Array.isArray).flat(2))
+  if (subtopologies.length > SUBTOPOLOGIES_MAX || mentions.length > TOPOLOGY_TOPICS_MAX)
+    return invalid('The topology is too large.')
   const changelogs = subtopologies.flatMap(({ stateChangelogTopics }) => stateChangelogTopics)
   const repartitions = subtopologies.flatMap((one) => one.repartitionSourceTopics)
   const named = [...changelogs, ...repartitions].map(({ name }) => name)

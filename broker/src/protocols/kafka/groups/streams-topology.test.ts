@@ -1,5 +1,6 @@
 // Task counts, internal topics and topic errors of Kafka Streams topologies.
 import { describe, expect, test } from 'vitest'
+import { topologyRefusal } from './streams-refusals.ts'
 import {
   configure,
   type InternalTopic,
@@ -156,4 +157,14 @@ describe('unresolvable', () => {
     expect(unresolvable(loop)).toMatch('loops')
     expect(unresolvable(topology({ repartitionSourceTopics: [internal('r', 2)] }))).toBeUndefined()
   })
+})
+
+test('a topology has bounds', () => {
+  const of = (count: number, sources = 1) =>
+    topology(...Array(count).fill({ sourceTopics: Array(sources).fill('a') }))
+  const refusals = [of(1_000, 10), of(1_001), of(1_000, 11)].map(
+    (one) => topologyRefusal(one, () => true) !== undefined,
+  )
+  expect(refusals).toEqual([false, true, true])
+  expect(configured(of(51), { a: 1_000 }).fault?.statusDetail).toContain('tasks')
 })

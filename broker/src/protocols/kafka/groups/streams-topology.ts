@@ -2,6 +2,8 @@
  * The topology of a Kafka Streams application (KIP-1071). From the existing topics follow the number of tasks of each
  * subtopology, and the internal topics that must be created. Pure.
  */
+
+import { TOPOLOGY_TASKS_MAX } from '../limits.ts'
 import type { TopicCatalogue } from './subscribed-topics.ts'
 
 export interface InternalTopic {
@@ -110,6 +112,11 @@ export function configure(topology: Topology, topics: TopicCatalogue): Configure
   const tasks = subtopologies.map(
     (one) => [one.subtopologyId, widest(sourcesOf(one), counts)] as const,
   )
+  if (tasks.reduce((sum, [, count]) => sum + count, 0) > TOPOLOGY_TASKS_MAX)
+    return faulty(
+      STATUS.INCORRECTLY_PARTITIONED_TOPICS,
+      `There are more than ${TOPOLOGY_TASKS_MAX} tasks.`,
+    )
   return {
     fault: undefined,
     tasks: new Map(tasks),
@@ -151,17 +158,23 @@ function internalOf(subtopologies: readonly Subtopology[]): ReadonlyMap<string, 
 function countRepartitions(subtopologies: readonly Subtopology[], counts: Counts): void {
   const all = subtopologies.flatMap(({ repartitionSourceTopics }) => repartitionSourceTopics)
   for (const { name, partitions } of all) if (partitions > 0) counts.set(name, partitions)
-  const feeding = ({ name }: InternalTopic) =>
-    subtopologies.filter((one) => one.repartitionSinkTopics.includes(name)).flatMap(sourcesOf)
+  const open = new Set(all.map(({ name }) => name))
   const isCounted = (name: string) => counts.has(name)
   for (;;) {
-    const fed = all.filter((one) => !isCounted(one.name) && feeding(one).some(isCounted))
-    if (fed.length === 0) return
-    const whole = fed.filter((one) => feeding(one).every(isCounted))
+    const fed = new Map<string, number>()
+    const partial = new Set<string>()
+    for (const one of subtopologies) {
+      const sinks = one.repartitionSinkTopics.filter((name) => open.has(name) && !isCounted(name))
+      const sources = sourcesOf(one)
+      if (!sources.every(isCounted)) for (const name of sinks) partial.add(name)
+      if (!sources.some(isCounted)) continue
+      const count = widest(sources, counts)
+      for (const name of sinks) fed.set(name, Math.max(count, fed.get(name) ?? 0))
+    }
+    if (fed.size === 0) return
+    const whole = [...fed].filter(([name]) => !partial.has(name))
     // The two topics of a join by foreign key feed each other: they go by the sources that are known.
-    const next = whole.length > 0 ? whole : fed
-    const found = next.map((one) => [one.name, widest(feeding(one), counts)] as const)
-    for (const [name, count] of found) counts.set(name, count)
+    for (const [name, count] of whole.length > 0 ? whole : fed) counts.set(name, count)
   }
 }
 
@@ -180,7 +193,7 @@ function copartition(subtopologies: readonly Subtopology[], counts: Counts): str
       if (other !== undefined) {
         return `Number of partitions [${counts.get(other)}] of repartition topic [${other}] doesn't match number of partitions [${count}] of the source topic.`
       }
-      for (const name of repartitions.keys()) if (group.includes(name)) counts.set(name, count)
+      for (const name of group) if (repartitions.has(name)) counts.set(name, count)
     }
   }
   return undefined

@@ -14,7 +14,12 @@ import type {
 import { ERROR } from '../errors.ts'
 import type { CoordinatedGroup } from '../groups/coordinated-group.ts'
 import { failedJoin, failedSync } from '../groups/member.ts'
-import { CLASSIC_SESSION_MS_MIN, GROUP_NAME_BYTES_MAX, SESSION_MS_MAX } from '../limits.ts'
+import {
+  CLASSIC_SESSION_MS_MIN,
+  GROUP_NAME_BYTES_MAX,
+  MEMBER_PROTOCOLS_MAX,
+  SESSION_MS_MAX,
+} from '../limits.ts'
 import { topicIdOf } from '../mapping.ts'
 
 type FindResponse = ResponseOf<typeof FIND_COORDINATOR>
@@ -111,6 +116,9 @@ export async function joinGroup(
   }
   if (sessionMs < CLASSIC_SESSION_MS_MIN || sessionMs > SESSION_MS_MAX) {
     return { throttleTimeMs: 0, ...(await failedJoin(memberId, ERROR.INVALID_SESSION_TIMEOUT)) }
+  }
+  if (request.protocols.length > MEMBER_PROTOCOLS_MAX) {
+    return { throttleTimeMs: 0, ...(await failedJoin(memberId, ERROR.INCONSISTENT_GROUP_PROTOCOL)) }
   }
   // Older versions have one time for both.
   const asked = rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionMs

@@ -47,7 +47,7 @@ export class LiteIndex {
       const lite = propertyOf(record, PROPERTY.liteTopic)
       if (lite !== undefined) this.#add(lite, record.offset)
     }
-    this.#end = Math.max(this.#end, next)
+    this.#end = Math.max(this.#end, next, this.#reader.served.startOffset)
   }
 
   #add(lite: string, offset: number): void {
