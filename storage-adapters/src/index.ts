@@ -25,6 +25,7 @@ export {
   type StoredRecord,
 } from './record-batch/codec.ts'
 export { crc32c } from './record-batch/crc32c.ts'
+export { keyText } from './record-batch/key-text.ts'
 export { decompress, openRecordBatch } from './record-batch/open-batch.ts'
 export {
   attributes,

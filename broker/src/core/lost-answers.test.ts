@@ -1,6 +1,6 @@
 /** Broker `a` asks the owner `b`, which does what is asked; its answer is lost with the link. */
 import { createMemoryStorage, exportFrames, importFrames } from '@robust/storage-adapters'
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import {
   CoreCluster,
   type CoreNode,
@@ -92,6 +92,17 @@ describe('a connection', () => {
     await cluster.own(0, 'b')
     await cluster.clock.advance(2_000)
     expect((await later).client.evictions).toBe(0)
+  })
+
+  test('that waits is not kept out by a clock that was ahead', async () => {
+    const ahead = vi
+      .spyOn(cluster.clock, 'wallMs')
+      .mockReturnValue(cluster.clock.nowMs() + 3_600_000)
+    await (await connect(b)).session.detach(QUIETLY)
+    ahead.mockRestore()
+    await cluster.cut('a', 'b')
+    const heal = await loseAnswer(() => connect(a))
+    expect(await heal()).toMatchObject({ session: { present: true } })
   })
 
   test('that failed lets its session expire, and leaves no will', async () => {

@@ -19,7 +19,7 @@ import {
   withHeaders,
 } from '../core/queues/headers.ts'
 import type { QueueCounts } from '../core/queues/hosted-queues.ts'
-import type { QueuePolicy } from '../core/queues/queue-policy.ts'
+import { tellsOfOverflow } from '../core/queues/queue-policy.ts'
 import type {
   DefineRequest,
   Delayed,
@@ -542,7 +542,10 @@ export class Queue {
       own === undefined ? withHeader(record, [HEADER.messageId, Buffer.from(messageId)]) : record
     const stored =
       policy.order === 'group' ? withHeaders(named, { [HEADER.sequence]: String(sequence) }) : named
-    const handle = this.#store(stored, verdict === 'dead-letter' && !isPromised)
+    const handle = this.#store(
+      stored,
+      verdict === 'dead-letter' && !(isPromised && tellsOfOverflow(policy)),
+    )
     this.counts.sent++
     return { kind: 'stored', messageId, sequence, handle }
   }
@@ -921,11 +924,6 @@ export class Queue {
         return action satisfies never
     }
   }
-}
-
-/** A message that a dead-letter queue takes is kept. An exchange may lead nowhere, and RabbitMQ refuses then too. */
-function tellsOfOverflow({ deadLetterExchange, deadLetterQueue }: QueuePolicy): boolean {
-  return deadLetterExchange !== undefined || deadLetterQueue === undefined
 }
 
 /** Nobody got the message since the receipt was given. */

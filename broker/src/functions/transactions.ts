@@ -11,6 +11,7 @@ import {
 } from '@robust/storage-adapters'
 import { BrokerError } from '../core/errors.ts'
 import { bodyBytesOf, numberHeader, recordBytes, withHeaders } from '../core/queues/headers.ts'
+import { tellsOfOverflow } from '../core/queues/queue-policy.ts'
 import { admission, type QueueSize } from './limits.ts'
 import type { QueueStore } from './queue-store.ts'
 
@@ -59,7 +60,8 @@ export async function prepare(
     const bytes = bodyBytesOf(record)
     isFull =
       !transactions.hasRoomFor(recordBytes(record)) ||
-      admission(store.policy, queue.size, { length: 1, bytes }) === 'reject'
+      (tellsOfOverflow(store.policy) &&
+        admission(store.policy, queue.size, { length: 1, bytes }) !== 'admit')
     if (!isFull) store.write(transactions.prepare(transaction, record, store.nowMs))
   })
   if (isFull) throw new BrokerError('REFUSED', 'the queue is full')

@@ -2,13 +2,13 @@
  * Compaction by key of a piece of a log, batch by batch: of each key the newest record is kept, offsets stay
  * as they are, and what an aborted transaction wrote goes. No I/O.
  */
-import { createHash } from 'node:crypto'
 import {
   attributes,
   baseOffset,
   batchAttribute,
   batchHeaderBytes,
   encodeCompactedBatch,
+  keyText,
   leaderEpoch,
   maxTimestamp,
   nextOffset,
@@ -33,14 +33,14 @@ export class NewestOffsets {
     if (this.#offsets.size >= this.#keysMax) return false
     if (attributes(batch) & batchAttribute.control || aborted(batch, isAborted)) return true
     for (const { key, offset } of decodable(batch) ?? []) {
-      if (key !== null) this.#offsets.set(textOf(key), offset)
+      if (key !== null) this.#offsets.set(keyText(key), offset)
     }
     return true
   }
 
   isSuperseded(record: StoredRecord): boolean {
     if (record.key === null) return false
-    const newest = this.#offsets.get(textOf(record.key))
+    const newest = this.#offsets.get(keyText(record.key))
     return newest !== undefined && newest > record.offset
   }
 }
@@ -140,15 +140,6 @@ function decodable(batch: Uint8Array): StoredRecord[] | undefined {
     if (error instanceof RecordBatchError) return undefined
     throw error
   }
-}
-
-const KEY_BYTES_MAX = 128
-
-/** Long keys count by their digest: V8 hashes a long text by its length alone. No short key has the first character. */
-function textOf(key: Uint8Array): string {
-  if (key.length > KEY_BYTES_MAX)
-    return `\u0100${createHash('sha256').update(key).digest('binary')}`
-  return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1')
 }
 
 function rewrittenBytes(batch: Uint8Array, records: readonly StoredRecord[]): number {

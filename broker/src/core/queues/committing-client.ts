@@ -7,6 +7,7 @@ import type { Router } from '../router.ts'
 import { type CommitPlan, encodePlan, fits } from './commit-plan.ts'
 import type { CommitRequest, CommitResult, Committing } from './committing.ts'
 import { HEADER, textHeader, withHeader, withHeaders } from './headers.ts'
+import { tellsOfOverflow } from './queue-policy.ts'
 import type { QueueReply, QueueRequest, Received } from './queue-requests.ts'
 import { knownAtOf, type QueueTable } from './queue-table.ts'
 import type { SettlementAction } from './receipt.ts'
@@ -112,8 +113,9 @@ export class CommittingClient implements Committing {
 
   /** A queue that drops messages to make room is not asked, since it would drop some for a transaction that may fail. */
   #isLimited(queue: string): boolean {
-    const { overflow, lengthMax, bytesMax } = this.#options.table.definitionOf(queue)?.policy ?? {}
-    return (lengthMax ?? bytesMax) !== undefined && overflow !== 'drop-head'
+    const policy = this.#options.table.definitionOf(queue)?.policy
+    if (policy === undefined) return false
+    return (policy.lengthMax ?? policy.bytesMax) !== undefined && tellsOfOverflow(policy)
   }
 
   /** They are in the plan, so a stream knows a message whichever broker carries the plan out again. */

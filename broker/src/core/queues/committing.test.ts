@@ -437,3 +437,15 @@ test('a queue that dead-letters its overflow refuses a transaction, and a messag
   await publish()
   await expect(publish()).rejects.toMatchObject({ code: 'REFUSED' })
 })
+
+test('a dead-letter queue takes the overflow of a transaction', async () => {
+  await a.queues.client.create('spill', {})
+  await a.queues.client.create('small', {
+    policy: { lengthMax: 1, overflow: 'dead-letter', deadLetterQueue: 'spill' },
+  })
+  commit([], ['small'], 'x', 'y')
+  await cluster.clock.advance(3_000)
+  expect(await a.queues.client.ask('spill', { kind: 'figures' })).toMatchObject({
+    figures: { ready: 1 },
+  })
+})

@@ -169,11 +169,9 @@ export class QueueClient implements Queues, QueueRoutes {
   }
 
   delete(name: string, tenant = DEFAULT_TENANT, id = this.get(name, tenant)?.id): Promise<boolean> {
-    // A removal whose answer was lost meets its own result.
-    const existed = this.get(name, tenant) !== undefined
     return this.#insist({ tenant, name }, async () => {
       const known = this.get(name, tenant)
-      if (known === undefined && this.#options.isComplete()) return existed
+      if (known === undefined && this.#options.isComplete()) return false
       if (known === undefined) throw this.#missing(name)
       if (known.id !== id) return true
       if (known.lifetime !== undefined) {

@@ -109,3 +109,13 @@ export const DEFAULT_QUEUE_POLICY: QueuePolicy = {
   inFlightMax: 120_000,
   dispatch: 'round-robin',
 }
+
+/** Publishers hear that the queue is full, unless a dead-letter queue keeps their message: an exchange may lead nowhere. */
+export function tellsOfOverflow({
+  overflow,
+  deadLetterExchange,
+  deadLetterQueue,
+}: QueuePolicy): boolean {
+  if (overflow !== 'dead-letter') return overflow === 'reject'
+  return deadLetterExchange !== undefined || deadLetterQueue === undefined
+}

@@ -185,9 +185,10 @@ export class SessionShard {
   /** Ends the connection before, and returns what is left of its session. */
   async #takeOver(request: AttachRequest, askedAtMs: number): Promise<Session | undefined> {
     let session = this.#sessions.get(request.session)
-    // A client that has waited too long connects again, while its first broker goes on asking. A request that has not
-    // waited always counts, so that a wrong clock locks nobody out.
-    if ((request.waitedMs ?? 0) > 0 && askedAtMs < (session?.askedAtMs ?? askedAtMs)) {
+    // A client that has waited too long connects again, while its first broker goes on asking. A time beyond that wait is
+    // that of a wrong clock.
+    const laterMs = (session?.askedAtMs ?? askedAtMs) - askedAtMs
+    if (laterMs > 0 && laterMs <= (request.waitedMs ?? 0)) {
       throw new BrokerError('TAKEN_OVER', 'a later connection has had the session')
     }
     if (session?.connected !== undefined) {

@@ -298,7 +298,8 @@ export class Conversation implements PacketSink {
     await answer
   }
 
-  async #subscribe(rules = this.#definition.in): Promise<readonly string[]> {
+  async #subscribe(again?: readonly BridgeRule[]): Promise<readonly string[]> {
+    const rules = again ?? this.#definition.in
     const { protocol } = this.#definition
     if (rules.length === 0) return []
     const subscriptions = rules.map(({ filter, qos }) => ({
@@ -308,9 +309,11 @@ export class Conversation implements PacketSink {
       retainAsPublished: true,
       retainHandling: 1 as const,
     }))
-    const answer = this.#answer<SubackPacket>((take) => {
+    const listen = (take: (packet: SubackPacket) => void): void => {
       this.#suback = take
-    })
+    }
+    // A later answer may lie unread for as long as there is no room here.
+    const answer = again === undefined ? this.#answer(listen) : new Promise<SubackPacket>(listen)
     const packetId = SUBSCRIBE_ID
     this.#connection.send({ kind: 'subscribe', packetId, subscriptions, properties: {} })
     const { reasonCodes } = await answer
