@@ -54,7 +54,7 @@ function metadataOf(parts: ResourceChanges): Metadata {
       if (version === undefined) throw new BrokerError('UNAVAILABLE', 'nothing was changed')
     },
     edit: (now) =>
-      keepTrying(parts, 'it', () => {
+      keepTrying(parts, 'the entry', () => {
         const { value, ...key } = now()
         const expectedVersion = resources.get(key.kind, key.tenant, key.name)?.version ?? 0
         return [{ key, value: value && JSON.stringify(value), expectedVersion }]

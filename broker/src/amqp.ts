@@ -89,7 +89,6 @@ function shovelsOf({ metadata, hosted, log, ...parts }: AmqpParts): Shovels {
     isMine: (name) => hosted.get(shardOf(SHOVEL, name, metadata.shardCount)) !== undefined,
     random: Math.random,
     remove: async ({ name: id, version: expectedVersion }) => {
-      // The id cannot be split, because the name of a virtual host can have a slash.
       const known = [...metadata.resources.list(SHOVEL)].find(
         ({ tenant, name }) => shovelId(tenant, name) === id,
       )

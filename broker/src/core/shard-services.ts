@@ -2,9 +2,7 @@
  * State that a protocol keeps on shards: any broker asks, the owner of the shard answers, and storage has what must outlive
  * it. The calls are the protocol's own bytes. Nothing is known here of what they say.
  */
-
-import type { KeyValue, StorageAdapter } from '@robust/storage-adapters'
-import { checkName } from '@robust/storage-adapters'
+import { checkName, type KeyValue, type StorageAdapter } from '@robust/storage-adapters'
 import { BrokerError } from './errors.ts'
 import type { HostedShard, HostedShards } from './hosted-shard.ts'
 import type { Clock } from './ports/clock.ts'

@@ -179,7 +179,8 @@ function typedValue(kind: Exclude<Kind, 'composite'>, value: unknown): Value {
     case 'ulong':
     case 'timestamp': {
       // A number rounds the highest values up, beyond their type.
-      const [whole, most] = [BigInt(value as number), 2n ** (kind === 'ulong' ? 64n : 63n) - 1n]
+      const whole = BigInt(value as number)
+      const most = kind === 'ulong' ? 0xffff_ffff_ffff_ffffn : 0x7fff_ffff_ffff_ffffn
       return { type: kind, value: whole > most ? most : whole }
     }
     default:
