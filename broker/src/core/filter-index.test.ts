@@ -2,11 +2,11 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { FilterIndex, filterMatches } from './filter-index.ts'
 
-const level = fc.constantFrom('a', 'b', 'c', '', '$x')
+const level = fc.constantFrom('a', 'b', 'ab', '', '$x')
 const address = fc.array(level, { minLength: 1, maxLength: 4 }).map((levels) => levels.join('/'))
-const filterLevel = fc.constantFrom('a', 'b', 'c', '', '+', '$x')
+const filterLevel = fc.constantFrom('a', 'b', 'ab', '', '+', '$x')
 const filter = fc
-  .tuple(fc.array(filterLevel, { minLength: 1, maxLength: 4 }), fc.boolean())
+  .tuple(fc.array(filterLevel, { minLength: 0, maxLength: 4 }), fc.boolean())
   .map(([levels, rest]) => [...levels, ...(rest ? ['#'] : [])].join('/'))
 
 function matches(index: FilterIndex<string>, wanted: string): string[] {
@@ -39,7 +39,15 @@ describe('FilterIndex', () => {
   test('match finds what filterMatches says, through adds and removes', () => {
     fc.assert(
       fc.property(
-        fc.array(fc.tuple(filter, fc.nat(5), fc.boolean()), { maxLength: 60 }),
+        // Steps draw from few filters, so that removes find something.
+        fc
+          .array(filter, { minLength: 1, maxLength: 20, size: 'max' })
+          .chain((filters) =>
+            fc.array(fc.tuple(fc.constantFrom(...filters), fc.nat(1), fc.boolean()), {
+              maxLength: 100,
+              size: 'max',
+            }),
+          ),
         fc.array(address, { minLength: 1, maxLength: 10 }),
         (steps, addresses) => {
           const index = new FilterIndex<string>((value) => value.split(' ')[1] ?? '')
@@ -63,7 +71,19 @@ describe('FilterIndex', () => {
           }
         },
       ),
+      { numRuns: 3_000 },
     )
+  })
+
+  test('filters that part only after many levels take no memory for each of them', () => {
+    const index = new FilterIndex<string>((value) => value)
+    const before = process.memoryUsage().heapUsed
+    for (let pair = 0; pair < 40; pair++) {
+      for (const last of '+#') index.add(`${pair}${'/'.repeat(60_000)}${last}`, last)
+    }
+    // The texts have 5 MB; a node for each level took 570.
+    expect(process.memoryUsage().heapUsed - before).toBeLessThan(100e6)
+    expect(matches(index, `7${'/'.repeat(60_000)}`)).toEqual(['#', '+'])
   })
 
   test('filters and addresses of as many levels as a topic may have are found', () => {

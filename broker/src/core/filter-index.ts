@@ -1,8 +1,7 @@
 /**
  * An index of filters (`a/+/c`, `a/#`) that finds the values whose filter matches an address. Filters without a
- * wildcard, which are most, are looked up as they are; the others are in a trie with the wildcard children kept apart.
- * What has only one filter below it is kept as that filter, not as nodes, since most filters of a large broker share only
- * their beginning. No ordering among the matches; no knowledge of what the values are, but for the key of each.
+ * wildcard, which are most, are looked up as they are; the others are in a radix trie. That has a node only where
+ * filters part or end, so a filter costs two nodes at most, however many levels it has. Matches come in no order.
  */
 import { SpreadMap } from './spread-map.ts'
 
@@ -12,44 +11,34 @@ export type RemoveResult = 'last' | 'removed' | 'absent'
 /** One value as it is, several by their keys. */
 type Values<T> = T | Map<string, T>
 
-interface Node<T> {
-  children: Map<string, Child<T>> | undefined
-  /** The `+` child. */
-  any: Child<T> | undefined
-  /** Values of filters that end here. */
-  values: Values<T> | undefined
-  /** Values of filters that end here with `#`. */
-  rest: Values<T> | undefined
-}
-
-/** The only filter below its place, of which the levels from `at` on, an index into it, are not in the trie. */
-class Leaf<T> {
+/** A run of levels: those of `filter` from the parent's `end` to this one's. */
+class Node<T> {
+  /** Any filter that has led through here. */
   readonly filter: string
-  readonly at: number
-  values: Values<T>
+  /** Where the next level begins, in every filter below. */
+  readonly end: number
+  /** By their first level, unless that is a wildcard. */
+  children: Map<string, Node<T>> | undefined
+  /** The child that begins with `+`. */
+  any: Node<T> | undefined
+  /** The child `#`. */
+  rest: Node<T> | undefined
+  /** Values of the filter that ends here. */
+  values: Values<T> | undefined
 
-  constructor(filter: string, at: number, values: Values<T>) {
+  constructor(filter: string, end: number) {
     this.filter = filter
-    this.at = at
-    this.values = values
+    this.end = end
   }
 }
 
-type Child<T> = Node<T> | Leaf<T>
-
-/** A node's position below its parent. */
-interface Place<T> {
-  readonly node: Node<T>
-  readonly level: string
-}
-
 export class FilterIndex<T> {
-  readonly #root: Node<T> = emptyNode()
+  readonly #root = new Node<T>('', 0)
   /** Filters without a wildcard. */
   readonly #exact = new SpreadMap<Values<T>>()
   /** How many of those begin with a level of the system's. */
   readonly #exactBelow = new Map<string, number>()
-  /** Values in the trie. */
+  /** Filters in the trie. */
   #wild = 0
   #size = 0
   readonly #keyOf: (value: T) => string
@@ -66,107 +55,54 @@ export class FilterIndex<T> {
 
   /** `first`: no other key had this filter. */
   add(filter: string, value: T): AddResult {
-    const result = hasWildcard(filter)
-      ? this.#addWild(filter, value)
-      : this.#addExact(filter, value)
-    if (result !== 'replaced') this.#size++
-    return result
-  }
-
-  #addExact(filter: string, value: T): AddResult {
-    const known = this.#exact.get(filter)
-    if (known === undefined) {
-      this.#exact.set(filter, value)
-      this.#countBelow(filter, 1)
-      return 'first'
-    }
-    const isKnown = this.#valueOf(known, this.#keyOf(value)) !== undefined
-    const values = this.#with(known, value)
-    if (values !== known) this.#exact.set(filter, values)
-    return isKnown ? 'replaced' : 'added'
+    const node = hasWildcard(filter) ? insert(this.#root, filter) : undefined
+    const known = node === undefined ? this.#exact.get(filter) : node.values
+    const isKnown = known !== undefined && this.#valueOf(known, this.#keyOf(value)) !== undefined
+    const values = known === undefined ? value : this.#with(known, value)
+    if (node === undefined) this.#exact.set(filter, values)
+    else node.values = values
+    if (isKnown) return 'replaced'
+    this.#size++
+    if (known !== undefined) return 'added'
+    if (node === undefined) this.#countBelow(filter, 1)
+    else this.#wild++
+    return 'first'
   }
 
   #countBelow(filter: string, by: number): void {
     if (!filter.startsWith('$')) return
-    const level = levelAt(filter, 0) as string
+    const level = levelAt(filter, 0)
     const count = (this.#exactBelow.get(level) ?? 0) + by
     if (count > 0) this.#exactBelow.set(level, count)
     else this.#exactBelow.delete(level)
   }
 
-  #addWild(filter: string, value: T): AddResult {
-    const result = this.#addToTrie(filter, value)
-    if (result !== 'replaced') this.#wild++
-    return result
-  }
-
-  #addToTrie(filter: string, value: T): AddResult {
-    let node = this.#root
-    let at = 0
-    for (;;) {
-      const level = levelAt(filter, at)
-      if (level === undefined) return this.#addTo(node, 'values', value)
-      if (level === '#') return this.#addTo(node, 'rest', value)
-      at += level.length + 1
-      const child = childOf(node, level)
-      if (child === undefined) {
-        setChild({ node, level }, new Leaf<T>(filter, at, value))
-        return 'first'
-      }
-      if (child instanceof Leaf) {
-        if (child.filter === filter) return this.#put(child, 'values', value)
-        node = split({ node, level }, child)
-      } else node = child
-    }
-  }
-
   /** `last`: no key has this filter any more. */
   remove(filter: string, key: string): RemoveResult {
-    const result = hasWildcard(filter)
-      ? this.#removeWild(filter, key)
-      : this.#removeExact(filter, key)
-    if (result !== 'absent') this.#size--
-    return result
-  }
-
-  #removeExact(filter: string, key: string): RemoveResult {
-    const values = this.#exact.get(filter)
+    const values = this.#valuesOf(filter)
     if (values === undefined || this.#valueOf(values, key) === undefined) return 'absent'
+    this.#size--
     if (values instanceof Map && values.size > 1) {
       values.delete(key)
       return 'removed'
     }
-    this.#exact.delete(filter)
-    this.#countBelow(filter, -1)
-    return 'last'
-  }
-
-  #removeWild(filter: string, key: string): RemoveResult {
-    const path: Place<T>[] = []
-    const holder = this.#find(filter, path)
-    if (holder === undefined) return 'absent'
-    const { of, field } = holder
-    const values = (of as Node<T>)[field]
-    if (values === undefined || this.#valueOf(values, key) === undefined) return 'absent'
-    this.#wild--
-    if (values instanceof Map && values.size > 1) {
-      values.delete(key)
-      return 'removed'
+    if (hasWildcard(filter)) {
+      clear(pathTo(this.#root, filter))
+      this.#wild--
+    } else {
+      this.#exact.delete(filter)
+      this.#countBelow(filter, -1)
     }
-    if (of instanceof Leaf) setChild(path.pop() as Place<T>, undefined)
-    else of[field] = undefined
-    prune(path)
     return 'last'
   }
 
   get(filter: string, key: string): T | undefined {
-    const values = hasWildcard(filter) ? this.#wildValues(filter) : this.#exact.get(filter)
+    const values = this.#valuesOf(filter)
     return values === undefined ? undefined : this.#valueOf(values, key)
   }
 
-  #wildValues(filter: string): Values<T> | undefined {
-    const holder = this.#find(filter, [])
-    return holder && (holder.of as Node<T>)[holder.field]
+  #valuesOf(filter: string): Values<T> | undefined {
+    return hasWildcard(filter) ? pathTo(this.#root, filter).at(-1)?.values : this.#exact.get(filter)
   }
 
   /** Calls `visit` for each value whose filter matches; a value with several matching filters is seen for each. */
@@ -174,7 +110,7 @@ export class FilterIndex<T> {
     if (this.#size === 0) return
     const values = this.#exact.get(address)
     if (values !== undefined) visitAll(values, visit)
-    if (this.#wild > 0) walk(this.#root, { address, visit })
+    if (this.#wild > 0) walk(this.#root, address, visit)
   }
 
   /** False: nothing here matches any address that begins with the level, which begins with `$`. */
@@ -184,48 +120,18 @@ export class FilterIndex<T> {
 
   /** Each filter that has a value, once. */
   filters(): string[] {
-    return [...this.#exact.keys(), ...collect(this.#root)]
-  }
-
-  /** `path`: gets every place on the way, the holder's own last. */
-  #find(
-    filter: string,
-    path: Place<T>[],
-  ): { readonly of: Child<T>; readonly field: 'values' | 'rest' } | undefined {
-    let node = this.#root
-    for (let at = 0; ; ) {
-      const level = levelAt(filter, at)
-      if (level === undefined) return { of: node, field: 'values' }
-      if (level === '#') return { of: node, field: 'rest' }
-      const child = childOf(node, level)
-      if (child === undefined) return undefined
-      path.push({ node, level })
-      if (child instanceof Leaf) {
-        return child.filter === filter ? { of: child, field: 'values' } : undefined
-      }
-      node = child
-      at += level.length + 1
+    const found = [...this.#exact.keys()]
+    const waiting = [this.#root]
+    for (let node = waiting.pop(); node !== undefined; node = waiting.pop()) {
+      if (node.values !== undefined) found.push(node.filter.slice(0, node.end - 1))
+      for (const child of childrenOf(node)) waiting.push(child)
     }
+    return found
   }
 
   #valueOf(values: Values<T>, key: string): T | undefined {
     if (values instanceof Map) return values.get(key)
     return this.#keyOf(values) === key ? values : undefined
-  }
-
-  #addTo(node: Node<T>, field: 'values' | 'rest', value: T): AddResult {
-    if (node[field] !== undefined) return this.#put(node, field, value)
-    node[field] = value
-    return 'first'
-  }
-
-  /** There is a value already. */
-  #put(of: Child<T>, field: 'values' | 'rest', value: T): AddResult {
-    const holder = of as Node<T>
-    const known = holder[field] as Values<T>
-    const isKnown = this.#valueOf(known, this.#keyOf(value)) !== undefined
-    holder[field] = this.#with(known, value)
-    return isKnown ? 'replaced' : 'added'
   }
 
   #with(known: Values<T>, value: T): Values<T> {
@@ -240,48 +146,34 @@ export class FilterIndex<T> {
   }
 }
 
-interface Query<T> {
-  readonly address: string
-  readonly visit: (value: T) => void
+/** A node whose levels are yet to be compared, from `from` in its filter and `at` in the address. */
+interface Step<T> {
+  readonly node: Node<T>
+  readonly from: number
+  readonly at: number
 }
 
 /** No recursion: an address may have more levels than the stack has room for. */
-function walk<T>(root: Node<T>, query: Query<T>): void {
-  // Wildcards at the first level leave `$` addresses alone: they are the system's own. [MQTT-4.7.2-1]
-  let wildcards = !query.address.startsWith('$')
-  let node: Node<T> | undefined = root
-  /** The start of the level that is looked at; behind the end when there is none left. */
-  let at = 0
-  /** `+` children that are looked at later. */
-  const later: { readonly node: Node<T>; readonly at: number }[] = []
-  while (node !== undefined) {
+function walk<T>(root: Node<T>, address: string, visit: (value: T) => void): void {
+  const steps: Step<T>[] = [{ node: root, from: 0, at: 0 }]
+  for (let step = steps.pop(); step !== undefined; step = steps.pop()) {
+    const at = follow(step, address)
+    if (at < 0) continue
+    const { children, any, rest, values, end } = step.node
+    // Wildcards at the first level leave `$` addresses alone: they are the system's own. [MQTT-4.7.2-1]
+    const wildcards = at > 0 || !address.startsWith('$')
     // `a/#` matches `a` itself too, so `rest` counts at every depth including the last.
-    if (node.rest !== undefined && wildcards) visitAll(node.rest, query.visit)
-    const level = levelAt(query.address, at)
-    let next: Node<T> | undefined
-    if (level === undefined) {
-      if (node.values !== undefined) visitAll(node.values, query.visit)
-    } else {
-      at += level.length + 1
-      next = entered(node.children?.get(level), query, at)
-      const any = wildcards ? entered(node.any, query, at) : undefined
-      if (any !== undefined) later.push({ node: any, at })
+    if (rest?.values !== undefined && wildcards) visitAll(rest.values, visit)
+    if (at > address.length) {
+      if (values !== undefined) visitAll(values, visit)
+      continue
     }
-    wildcards = true
-    if (next === undefined) {
-      const other = later.pop()
-      next = other?.node
-      at = other?.at ?? at
-    }
-    node = next
+    if (any !== undefined && wildcards) steps.push({ node: any, from: end, at })
+    if (children === undefined) continue
+    const level = levelAt(address, at)
+    const node = children.get(level)
+    if (node) steps.push({ node, from: end + level.length + 1, at: at + level.length + 1 })
   }
-}
-
-/** The node that is to be looked at; of a leaf the values are visited. */
-function entered<T>(child: Child<T> | undefined, query: Query<T>, at: number): Node<T> | undefined {
-  if (!(child instanceof Leaf)) return child
-  if (restMatches(child, query.address, at)) visitAll(child.values, query.visit)
-  return undefined
 }
 
 function visitAll<T>(values: Values<T>, visit: (value: T) => void): void {
@@ -289,9 +181,7 @@ function visitAll<T>(values: Values<T>, visit: (value: T) => void): void {
   else visit(values)
 }
 
-/** The level that begins there; undefined behind the last one. */
-function levelAt(text: string, at: number): string | undefined {
-  if (at > text.length) return undefined
+function levelAt(text: string, at: number): string {
   const end = text.indexOf('/', at)
   return end < 0 ? text.slice(at) : text.slice(at, end)
 }
@@ -300,31 +190,30 @@ const PLUS = 0x2b
 const HASH = 0x23
 const SLASH = 0x2f
 
-/** Whether what is left of the leaf's filter matches what is left of the address. */
-function restMatches<T>({ filter, at }: Leaf<T>, address: string, from: number): boolean {
-  let i = at
-  let j = from
-  while (i <= filter.length) {
-    const code = filter.charCodeAt(i)
-    if (code === HASH) return true
-    if (j > address.length) return false
+/** The last level ends with a slash like the others. */
+function codeAt(text: string, at: number): number {
+  return at < text.length ? text.charCodeAt(at) : SLASH
+}
+
+/** Where the address goes on after the node's levels: behind its end if nothing is left, -1 if they differ. */
+function follow<T>({ node: { filter, end }, from, at }: Step<T>, address: string): number {
+  let i = from
+  let j = at
+  while (i < end) {
+    let code = codeAt(filter, i)
+    if (code === HASH) return address.length + 1
+    if (j > address.length) return -1
     if (code === PLUS) {
-      const end = address.indexOf('/', j)
       i += 2
-      j = (end < 0 ? address.length : end) + 1
+      j = address.indexOf('/', j) + 1 || address.length + 1
       continue
     }
-    // Level by level: both end together, or they differ.
-    for (;;) {
-      const ours = i < filter.length ? filter.charCodeAt(i) : SLASH
-      const theirs = j < address.length ? address.charCodeAt(j) : SLASH
-      if (ours !== theirs) return false
-      i++
-      j++
-      if (ours === SLASH) break
-    }
+    do {
+      code = codeAt(filter, i++)
+      if (code !== codeAt(address, j++)) return -1
+    } while (code !== SLASH)
   }
-  return j > address.length
+  return j
 }
 
 /** Whether one filter matches one address; the same rules as the index. */
@@ -344,16 +233,23 @@ export function hasWildcard(filter: string): boolean {
   return filter.includes('+') || filter.includes('#')
 }
 
-function emptyNode<T>(): Node<T> {
-  return { children: undefined, any: undefined, values: undefined, rest: undefined }
+function* childrenOf<T>({ any, rest, children }: Node<T>): Generator<Node<T>> {
+  if (any !== undefined) yield any
+  if (rest !== undefined) yield rest
+  if (children !== undefined) yield* children.values()
 }
 
-function childOf<T>(node: Node<T>, level: string): Child<T> | undefined {
+/** The child that begins with the filter's next level. */
+function childFor<T>(node: Node<T>, filter: string): Node<T> | undefined {
+  const level = levelAt(filter, node.end)
+  if (level === '#') return node.rest
   return level === '+' ? node.any : node.children?.get(level)
 }
 
-function setChild<T>({ node, level }: Place<T>, child: Child<T> | undefined): void {
-  if (level === '+') node.any = child
+function setChildFor<T>(node: Node<T>, filter: string, child: Node<T> | undefined): void {
+  const level = levelAt(filter, node.end)
+  if (level === '#') node.rest = child
+  else if (level === '+') node.any = child
   else if (child === undefined) node.children?.delete(level)
   else {
     node.children ??= new Map()
@@ -361,50 +257,57 @@ function setChild<T>({ node, level }: Place<T>, child: Child<T> | undefined): vo
   }
 }
 
-/** There is a second filter: the leaf moves one level down, into a node in its place. */
-function split<T>(place: Place<T>, { filter, at, values }: Leaf<T>): Node<T> {
-  const node = emptyNode<T>()
-  const level = levelAt(filter, at)
-  if (level === undefined) node.values = values
-  else if (level === '#') node.rest = values
-  else setChild({ node, level }, new Leaf(filter, at + level.length + 1, values))
-  setChild(place, node)
+/** The end of those of the node's levels that the filter has too. */
+function commonEnd<T>(node: Node<T>, filter: string, from: number): number {
+  let end = from
+  for (let at = from; at < node.end && at <= filter.length; at++) {
+    const code = codeAt(filter, at)
+    if (code !== codeAt(node.filter, at)) break
+    if (code === SLASH) end = at + 1
+  }
+  return end
+}
+
+/** The node at which the filter ends, which is made if there is none. */
+function insert<T>(root: Node<T>, filter: string): Node<T> {
+  let node = root
+  while (node.end <= filter.length) {
+    const child = childFor(node, filter)
+    const end = child === undefined ? filter.length + 1 : commonEnd(child, filter, node.end)
+    if (end === child?.end) {
+      node = child
+      continue
+    }
+    const made = new Node<T>(filter, end)
+    if (child !== undefined) setChildFor(made, child.filter, child)
+    setChildFor(node, filter, made)
+    node = made
+  }
   return node
 }
 
-/** Nodes that lead nowhere any more go. */
-function prune<T>(path: Place<T>[]): void {
-  for (let place = path.pop(); place !== undefined; place = path.pop()) {
-    const node = childOf(place.node, place.level)
-    if (node === undefined || node instanceof Leaf) continue
-    const isUsed =
-      node.values !== undefined ||
-      node.rest !== undefined ||
-      node.any !== undefined ||
-      (node.children !== undefined && node.children.size > 0)
-    if (isUsed) return
-    setChild(place, undefined)
+/** The nodes from the root to the one at which the filter ends; empty if there is none. */
+function pathTo<T>(root: Node<T>, filter: string): Node<T>[] {
+  const path = [root]
+  for (let node = root; node.end <= filter.length; ) {
+    const child = childFor(node, filter)
+    if (child === undefined || commonEnd(child, filter, node.end) < child.end) return []
+    path.push(child)
+    node = child
   }
+  return path
 }
 
-function collect<T>(root: Node<T>): string[] {
-  const found: string[] = []
-  /** `prefix`: the levels above, each with its slash. */
-  const waiting: { readonly child: Child<T>; readonly prefix: string }[] = [
-    { child: root, prefix: '' },
-  ]
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const { child, prefix } = next
-    if (child instanceof Leaf) {
-      found.push(child.filter)
-      continue
-    }
-    if (child.values !== undefined) found.push(prefix.slice(0, -1))
-    if (child.rest !== undefined) found.push(`${prefix}#`)
-    if (child.any !== undefined) waiting.push({ child: child.any, prefix: `${prefix}+/` })
-    for (const [level, below] of child.children ?? []) {
-      waiting.push({ child: below, prefix: `${prefix}${level}/` })
-    }
+/** Takes the values from the last node of the path, and the nodes at which nothing parts or ends any more. */
+function clear<T>(path: Node<T>[]): void {
+  let node = path.pop() as Node<T>
+  node.values = undefined
+  for (const parent of path.reverse()) {
+    // A large Map is not iterated: it would pass over every entry that was deleted from its front.
+    if (node.values !== undefined || (node.children?.size ?? 0) > 1) return
+    const [child, another] = childrenOf(node)
+    if (another !== undefined) return
+    setChildFor(parent, node.filter, child)
+    node = parent
   }
-  return found
 }
