@@ -13,6 +13,7 @@ import { OUTGOING_ALIASES_MAX, WINDOW_3X, WINDOW_MAX } from './limits.ts'
 import { ruledFilter } from './mapping.ts'
 import { Outbound } from './outbound.ts'
 import type { ConnectPacket } from './packets.ts'
+import { WAITS_FOR_ROOM } from './packets.ts'
 import { Rewriter } from './rewrite.ts'
 import type { MqttSession } from './session.ts'
 import { SubscriptionChanges } from './subscription-changes.ts'
@@ -73,6 +74,8 @@ export class Connected {
       session: this.session,
       access: this.access,
       rewriter: this.rewriter,
+      isBroker:
+        this.connect.properties.userProperties?.some(([name]) => name === WAITS_FOR_ROOM) === true,
     })
     return this.#inbound
   }

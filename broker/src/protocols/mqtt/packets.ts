@@ -229,3 +229,6 @@ export type Packet =
   | { kind: 'pingresp' }
   | DisconnectPacket
   | AuthPacket
+
+/** A user property of CONNECT: the client would rather wait than be refused while there is no room. Our bridges send it. */
+export const WAITS_FOR_ROOM = 'robust-waits-for-room'

@@ -101,6 +101,7 @@ export class Bridge {
     this.#isPrepared = true
     if (this.#kept.isStopped) return ''
     const conversation = new Conversation(this.definition, this.#options, this.#counts)
+    conversation.onRefusal = (reason) => this.#kept.failed(reason)
     this.#conversation = conversation
     try {
       const refused = await conversation.begin(this.#hasBridgeBit)

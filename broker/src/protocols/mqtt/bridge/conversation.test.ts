@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { settingValue } from '@robust/proto'
 import type { IConnackPacket } from 'mqtt-packet'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { policyOf } from '../../../mqtt.ts'
 import { type CoreNode, messageTo } from '../../../testing/core-cluster.ts'
 import { type Connected, MqttBench } from '../../../testing/mqtt-bench.ts'
@@ -34,13 +34,8 @@ afterEach(async () => {
 
 const rule = (filter: string, prefix = '') => ({ filter, qos: 1, prefix })
 
-/** Starts a bridge, and answers its CONNECT and its SUBSCRIBE. */
-async function remoteOf(
-  rules: object,
-  properties: IConnackPacket['properties'] = {},
-  granted = [1],
-): Promise<RawClient> {
-  const url = `mqtt://127.0.0.1:${(server.address() as AddressInfo).port}`
+function start(port: number, rules: object): void {
+  const url = `mqtt://127.0.0.1:${port}`
   const stored = { url, protocol: 5, in: [rule('in/#', 'site/')], ...rules }
   let tokens = 0
   bridge = new Bridge(bridgeOf('site', 1, JSON.stringify(stored)), {
@@ -53,9 +48,18 @@ async function remoteOf(
     random: () => 0,
     onTrouble: () => undefined,
   })
+}
+
+/** Starts a bridge, and answers its CONNECT and its SUBSCRIBE. */
+async function remoteOf(
+  rules: object,
+  properties: IConnackPacket['properties'] = {},
+  granted = [1],
+): Promise<RawClient> {
+  start((server.address() as AddressInfo).port, rules)
   const [socket] = await once(server, 'connection')
   const remote = new RawClient(socket as Socket)
-  remote.version = stored.protocol
+  remote.version = bridge.definition.protocol
   await remote.next('connect')
   remote.send({ cmd: 'connack', sessionPresent: true, reasonCode: 0, returnCode: 0, properties })
   const { messageId = 0 } = await remote.next('subscribe')
@@ -185,3 +189,36 @@ test('Bridge copies retained messages although its first look for them fails', a
   await bench.advance(1_500)
   expect((await (await remote).next('publish')).topic).toBe('out/a')
 })
+
+test('Bridge tells why the other side refused a message', async () => {
+  const remote = await remoteOf({ out: [rule('out/#')] })
+  client.publish('out/a', 'x', { qos: 1, messageId: 1 })
+  const { messageId = 0 } = await remote.next('publish')
+  remote.send({ cmd: 'puback', messageId, reasonCode: 0x87 })
+  await expect.poll(() => bridge.status.lastError).toMatch(/refused a message.*0x87/)
+})
+
+test.each([1, 2] as const)(
+  'Bridge loses nothing at QoS %i while a cluster of ours has no room',
+  async (qos) => {
+    const other = await MqttBench.start()
+    onTestFinished(() => other.stop())
+    const { pressure, messaging } = other.cluster.nodes.get('b0') as CoreNode
+    const publish = vi.spyOn(messaging, 'publish')
+    start(other.ports[0] as number, { out: [{ ...rule('out/#'), qos }] })
+    await expect.poll(() => bridge.status.state).toBe('connected')
+    pressure.refused(0)
+    client.publish('out/a', 'x', { qos, messageId: 1, retain: true })
+    await expect
+      .poll(() => publish.mock.calls.some(([{ address }]) => address === 'out/a'))
+      .toBe(true)
+    pressure.accepted(0)
+    await expect
+      .poll(async () => {
+        await other.advance(1_000)
+        return messaging.retained('out/a')
+      })
+      .toHaveLength(1)
+    expect(bridge.status.refused).toBe(0)
+  },
+)

@@ -28,6 +28,7 @@ import {
   PacketType,
   ReasonCode,
   type SubackPacket,
+  WAITS_FOR_ROOM,
 } from '../packets.ts'
 import type { MqttPolicy } from '../policy.ts'
 import { Totals } from '../totals.ts'
@@ -91,6 +92,7 @@ export class Conversation implements PacketSink {
   #flow: Flow | undefined
   #again: Timer | undefined
   isVersionRefused = false
+  onRefusal: (reason: string) => void = () => undefined
   /** The present rules first, then the former ones. */
   readonly #rules: Readonly<Record<'in' | 'out', readonly BridgeRule[]>>
 
@@ -183,7 +185,13 @@ export class Conversation implements PacketSink {
       inbound?.release(packetId)
       return
     }
-    if (reasonCode >= ReasonCode.unspecifiedError) this.#counts.refused++
+    // A refused message must not be sent again. [MQTT-4.4.0-2]
+    if (reasonCode >= ReasonCode.unspecifiedError && type !== PacketType.pubcomp) {
+      this.#counts.refused++
+      this.onRefusal(
+        `the other side refused a message, which is dropped: 0x${reasonCode.toString(16)}`,
+      )
+    }
     outbound?.acknowledged(type, packetId, reasonCode)
   }
 
@@ -416,6 +424,7 @@ function connectOf(definition: BridgeDefinition, packetBytesMax: number): Connec
       receiveMaximum: RECEIVE_MAXIMUM,
       topicAliasMaximum: TOPIC_ALIAS_MAXIMUM,
       maximumPacketSize: packetBytesMax,
+      userProperties: [[WAITS_FOR_ROOM, '']],
     },
   }
 }
