@@ -11,6 +11,7 @@ export interface AmqpCall {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
   /** Parts of the path; they are encoded here. */
   readonly path: readonly string[]
+  readonly query?: Shown
   readonly body?: Shown
 }
 
@@ -20,12 +21,13 @@ const CALL_MS = 30_000
 /** Throws NO_SUCH_OBJECT, REFUSED, or UNREACHABLE. */
 export async function askAmqp(
   addresses: readonly string[],
-  { method, path, body }: AmqpCall,
+  { method, path, query, body }: AmqpCall,
 ): Promise<unknown> {
+  const search = query && new URLSearchParams(query as Record<string, string>)
   const request = {
     protocol: 'amqp',
     method,
-    path: `/${path.map(encodeURIComponent).join('/')}`,
+    path: `/${path.map(encodeURIComponent).join('/')}${search ? `?${search}` : ''}`,
     body: body === undefined ? '' : JSON.stringify(body),
   }
   const reply = await askAny<admin.AdministerReply>(addresses, (address) =>

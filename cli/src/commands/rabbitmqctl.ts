@@ -18,6 +18,8 @@ interface Given {
   readonly isQuiet: boolean
   readonly hasHeaders: boolean
   readonly isJson: boolean
+  /** Options without a value, known or not. */
+  readonly flags: ReadonlySet<string>
   /** Further options with a value, by name. */
   readonly more: Readonly<Record<string, string>>
 }
@@ -25,18 +27,32 @@ interface Given {
 type Ask = (
   method: 'GET' | 'PUT' | 'POST' | 'DELETE',
   path: readonly string[],
-  body?: Shown,
+  /** The body, or the query of a DELETE. */
+  fields?: Shown,
 ) => Promise<unknown>
 
 interface Verb {
   /** Names of the arguments that it needs. */
   readonly needs: readonly string[]
+  /** How many more it takes. */
+  readonly optional?: number
+  /** Its own options without a value. */
+  readonly flags?: readonly string[]
   readonly title: (given: Given) => string
   /** Resolves with lines to be printed. */
   readonly run: (ask: Ask, given: Given) => Promise<readonly string[] | undefined>
 }
 
-const FLAGS = ['-q', '--quiet', '-s', '--silent', '--no-table-headers', '--longnames', '-l']
+const FLAGS = [
+  '-q',
+  '--quiet',
+  '-s',
+  '--silent',
+  '--table-headers',
+  '--no-table-headers',
+  '--longnames',
+  '-l',
+]
 /** Options that have a value. */
 const VALUED: Readonly<Record<string, string>> = {
   '-n': 'node',
@@ -45,6 +61,10 @@ const VALUED: Readonly<Record<string, string>> = {
   '--timeout': 'timeout',
   '-p': 'vhost',
   '--vhost': 'vhost',
+  '-P': 'pid',
+  '--pid': 'pid',
+  '--erlang-cookie': 'cookie',
+  '--format': 'format',
   '--formatter': 'formatter',
   '--priority': 'priority',
   '--apply-to': 'apply-to',
@@ -57,15 +77,16 @@ function givenIn(args: readonly string[]): Given {
   const words: string[] = []
   const flags = new Set<string>()
   const more: Record<string, string> = {}
-  for (let at = 0; at < args.length; at++) {
+  const end = args.includes('--') ? args.indexOf('--') : args.length
+  for (let at = 0; at < end; at++) {
     const arg = args[at] as string
     const [name = '', value] = arg.startsWith('--') ? arg.split(/=(.*)/s) : [arg]
     const option = Object.hasOwn(VALUED, name) ? VALUED[name] : undefined
     if (option !== undefined) more[option] = value ?? args[++at] ?? ''
-    else if (FLAGS.includes(arg)) flags.add(arg)
+    else if (/^-\D/.test(arg)) flags.add(arg)
     else words.push(arg)
   }
-  const [verb = 'help', ...rest] = words
+  const [verb = 'help', ...rest] = [...words, ...args.slice(end + 1)]
   const isSilent = flags.has('-s') || flags.has('--silent')
   return {
     verb,
@@ -74,6 +95,7 @@ function givenIn(args: readonly string[]): Given {
     isQuiet: isSilent || flags.has('-q') || flags.has('--quiet'),
     hasHeaders: !isSilent && !flags.has('--no-table-headers'),
     isJson: more['formatter'] === 'json',
+    flags,
     more,
   }
 }
@@ -87,6 +109,8 @@ interface Listing {
   readonly fields?: Readonly<Record<string, string>>
   /** The first words are arguments, and no columns. */
   readonly needs?: readonly string[]
+  /** The API answers for every virtual host. */
+  readonly isFiltered?: boolean
 }
 
 const within = (noun: string) => (given: Given) => [noun, given.vhost]
@@ -151,6 +175,7 @@ const LISTINGS: Readonly<Record<string, Listing>> = {
   list_parameters: {
     title: ({ vhost }) => `Listing runtime parameters for vhost "${vhost}" ...`,
     path: () => ['parameters'],
+    isFiltered: true,
     columns: ['component', 'name', 'value'],
   },
   list_vhost_limits: {
@@ -184,14 +209,17 @@ const LISTINGS: Readonly<Record<string, Listing>> = {
   },
 }
 
-function listingOf({ title, path, columns, fields = {}, needs = [] }: Listing): Verb {
+function listingOf({ title, path, columns, fields = {}, needs = [], isFiltered }: Listing): Verb {
   return {
     needs,
+    optional: Number.POSITIVE_INFINITY,
+    flags: ['--online'],
     title,
     run: async (ask, given) => {
-      const asked = given.words.slice(needs.length)
+      const asked = given.words.slice(needs.length).flatMap((word) => word.match(/[^,]+/g) ?? [])
       const names = asked.length > 0 ? asked : columns
-      const items = (await ask('GET', path(given))) as readonly Shown[]
+      const all = (await ask('GET', path(given))) as readonly Shown[]
+      const items = isFiltered ? all.filter((item) => item['vhost'] === given.vhost) : all
       const cellOf = (item: Shown, name: string): unknown =>
         name === 'source_kind' ? 'exchange' : nested(item, fields[name] ?? name)
       const rows = items.map((item) => names.map((name) => cellOf(item, name)))
@@ -287,12 +315,14 @@ const CHANGES: Readonly<Record<string, Verb>> = {
   ),
   add_user: {
     needs: ['username', 'password'],
+    flags: ['--pre-hashed-password'],
     title: (given) => `Adding user "${at(given, 0)}" ...`,
     run: async (ask, given) => {
       const name = at(given, 0)
       const known = await userAt(ask, name).catch(() => undefined)
       if (known !== undefined) throw failed(`User "${name}" already exists`, EXIT.software)
-      await ask('PUT', ['users', name], { password: at(given, 1), tags: '' })
+      const field = given.flags.has('--pre-hashed-password') ? 'password_hash' : 'password'
+      await ask('PUT', ['users', name], { [field]: at(given, 1), tags: '' })
       return [
         "Done. Don't forget to grant the user permissions to some virtual hosts! See 'rabbitmqctl help set_permissions' to learn more.",
       ]
@@ -311,14 +341,21 @@ const CHANGES: Readonly<Record<string, Verb>> = {
     (given) => `Deleting user "${at(given, 0)}" ...`,
     (ask, given) => ask('DELETE', ['users', at(given, 0)]),
   ),
-  set_user_tags: change(
-    ['username'],
-    ({ words: [name, ...tags] }) => `Setting tags for user "${name}" to [${tags.join(', ')}] ...`,
-    async (ask, { words: [name = '', ...tags] }) => {
-      const { password_hash, hashing_algorithm } = await userAt(ask, name)
-      await ask('PUT', ['users', name], { password_hash, hashing_algorithm, tags: tags.join(',') })
-    },
-  ),
+  set_user_tags: {
+    optional: Number.POSITIVE_INFINITY,
+    ...change(
+      ['username'],
+      ({ words: [name, ...tags] }) => `Setting tags for user "${name}" to [${tags.join(', ')}] ...`,
+      async (ask, { words: [name = '', ...tags] }) => {
+        const { password_hash, hashing_algorithm } = await userAt(ask, name)
+        await ask('PUT', ['users', name], {
+          password_hash,
+          hashing_algorithm,
+          tags: tags.join(','),
+        })
+      },
+    ),
+  },
   set_permissions: change(
     ['username', 'conf', 'write', 'read'],
     (given) => `Setting permissions for user "${at(given, 0)}" in vhost "${given.vhost}" ...`,
@@ -340,12 +377,15 @@ const CHANGES: Readonly<Record<string, Verb>> = {
     (ask, { words: [user = '', exchange, write, read], vhost }) =>
       ask('PUT', ['topic-permissions', vhost, user], { exchange, write, read }),
   ),
-  clear_topic_permissions: change(
-    ['username'],
-    (given) =>
-      `Clearing topic permissions for user "${at(given, 0)}" in vhost "${given.vhost}" ...`,
-    (ask, given) => ask('DELETE', ['topic-permissions', given.vhost, ...given.words.slice(0, 2)]),
-  ),
+  clear_topic_permissions: {
+    optional: 1,
+    ...change(
+      ['username'],
+      (given) =>
+        `Clearing topic permissions for user "${at(given, 0)}" in vhost "${given.vhost}" ...`,
+      (ask, given) => ask('DELETE', ['topic-permissions', given.vhost, ...given.words.slice(0, 2)]),
+    ),
+  },
   set_policy: {
     needs: POLICY,
     title: (given) => policyTitle('policy', given),
@@ -380,11 +420,18 @@ const CHANGES: Readonly<Record<string, Verb>> = {
     (ask, { words: [component = '', name = ''], vhost }) =>
       ask('DELETE', ['parameters', component, vhost, name]),
   ),
-  delete_queue: change(
-    ['queue_name'],
-    (given) => `Deleting queue '${at(given, 0)}' on vhost '${given.vhost}' ...`,
-    (ask, given) => ask('DELETE', ['queues', given.vhost, at(given, 0)]),
-  ),
+  delete_queue: {
+    flags: ['--if-empty', '-e', '--if-unused', '-u'],
+    ...change(
+      ['queue_name'],
+      (given) => `Deleting queue '${at(given, 0)}' on vhost '${given.vhost}' ...`,
+      (ask, given) =>
+        ask('DELETE', ['queues', given.vhost, at(given, 0)], {
+          'if-empty': given.flags.has('--if-empty') || given.flags.has('-e'),
+          'if-unused': given.flags.has('--if-unused') || given.flags.has('-u'),
+        }),
+    ),
+  },
   purge_queue: change(
     ['queue'],
     (given) => `Purging queue '${at(given, 0)}' in vhost '${given.vhost}' ...`,
@@ -396,14 +443,17 @@ const CHANGES: Readonly<Record<string, Verb>> = {
     (ask, given) =>
       ask('POST', ['definitions'], JSON.parse(readFileSync(at(given, 0), 'utf8')) as Shown),
   ),
-  export_definitions: change(
-    ['file'],
-    (given) => `Exporting definitions in JSON to a file at "${at(given, 0)}" ...`,
-    async (ask, given) => {
-      const definitions = await ask('GET', ['definitions'])
-      writeFileSync(at(given, 0), JSON.stringify(definitions))
+  export_definitions: {
+    needs: ['file'],
+    title: ({ words: [file] }) =>
+      file === '-' ? '' : `Exporting definitions in JSON to a file at "${file}" ...`,
+    run: async (ask, { words: [file = ''] }) => {
+      const definitions = JSON.stringify(await ask('GET', ['definitions']))
+      if (file === '-') return [definitions]
+      writeFileSync(file, definitions)
+      return undefined
     },
-  ),
+  },
 }
 
 function policyTitle(kind: string, given: Given): string {
@@ -420,7 +470,7 @@ async function ready(ask: Ask): Promise<undefined> {
 
 const PROBES: Readonly<Record<string, Verb>> = {
   await_startup: { needs: [], title: () => '', run: ready },
-  wait: { needs: [], title: () => '', run: ready },
+  wait: { needs: [], optional: 1, title: () => '', run: ready },
   ping: {
     needs: [],
     title: () => '',
@@ -488,6 +538,18 @@ function failed(message: string, exit: number): Failure {
   return new Failure(message, exit)
 }
 
+/** Nothing is done on a guess: a misspelt `--vhost` would hit a queue of another one. */
+function whyInvalid({ needs, optional = 0, flags = [] }: Verb, given: Given): string | undefined {
+  const unknown = [...given.flags].find((flag) => !FLAGS.includes(flag) && !flags.includes(flag))
+  if (unknown !== undefined) return `invalid option ${unknown}`
+  const { formatter = 'table', format = 'json' } = given.more
+  if (!['table', 'pretty_table', 'json'].includes(formatter))
+    return `unsupported formatter ${formatter}`
+  if (format.toLowerCase() !== 'json') return `unsupported format ${format}`
+  if (given.words.length < needs.length) return 'not enough arguments'
+  return given.words.length > needs.length + optional ? 'too many arguments' : undefined
+}
+
 export async function rabbitmqctl(context: Context, args: readonly string[]): Promise<number> {
   const { output } = context
   const given = givenIn(args)
@@ -499,19 +561,26 @@ export async function rabbitmqctl(context: Context, args: readonly string[]): Pr
     output.print(`${unknown}\nAvailable commands:\n\n   ${known}`)
     return isHelp ? EXIT.ok : EXIT.usage
   }
-  if (given.words.length < verb.needs.length) {
-    const usage = verb.needs.map((name) => `<${name}>`).join(' ')
-    output.print(
-      `Error (argument validation): not enough arguments.\n\nrabbitmqctl ${given.verb} ${usage}`,
-    )
+  const takes = [
+    ...verb.needs.map((name) => `<${name}>`),
+    ...(verb.flags ?? []).map((flag) => `[${flag}]`),
+  ]
+  const usage = ['rabbitmqctl', given.verb, ...takes].join(' ')
+  if (given.flags.has('--help') || given.flags.has('-?')) {
+    output.print(usage)
+    return EXIT.ok
+  }
+  const invalid = whyInvalid(verb, given)
+  if (invalid !== undefined) {
+    output.print(`Error (argument validation): ${invalid}.\n\n${usage}`)
     return EXIT.usage
   }
   const title = verb.title(given)
   if (!given.isQuiet && !given.isJson && title !== '') output.print(title)
   try {
     const addresses = addressesOf(context, {})
-    const ask: Ask = (method, path, body) =>
-      askAmqp(addresses, { method, path, ...(body && { body }) })
+    const ask: Ask = (method, path, fields) =>
+      askAmqp(addresses, { method, path, [method === 'DELETE' ? 'query' : 'body']: fields })
     const lines = (await verb.run(ask, given)) ?? []
     if (lines.length > 0) output.print(lines.join('\n'))
     return EXIT.ok
