@@ -27,6 +27,8 @@ export interface Report {
   readonly text: string
   readonly seed: number
   readonly durationMs: number
+  /** Of each workload. */
+  readonly clients: number
   readonly startedAt: string
   readonly storage: string
   readonly events: readonly Event[]

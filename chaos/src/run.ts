@@ -100,6 +100,7 @@ export async function runScenario(options: RunOptions): Promise<Report> {
     text,
     seed,
     durationMs,
+    clients,
     startedAt,
     faults,
     storage: options.storage,

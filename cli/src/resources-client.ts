@@ -23,6 +23,7 @@ export interface ResourceChange {
     | 'tenant'
     | 'tenant-export'
     | 'tenant-permission'
+    | 'topic-permission'
   readonly tenant?: string
   readonly name: string
   /** Undefined: it goes. */

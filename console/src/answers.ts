@@ -192,6 +192,9 @@ export interface GroupState extends GroupSummary {
 export interface UserState {
   readonly name: string
   readonly tags: readonly string[]
+  readonly tenant: string
+  /** Where it has permissions of AMQP, which are no rules. */
+  readonly vhosts: readonly string[]
   readonly hasPassword: boolean
   readonly isDisabled: boolean
 }

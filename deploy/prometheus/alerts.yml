@@ -53,7 +53,7 @@ groups:
         for: 10m
         annotations:
           summary: "the oldest message of {{ $labels.queue }} waits for {{ $value | humanizeDuration }}"
-          action: "robust queue describe {{ $labels.queue }}"
+          action: "robust queue describe {{ $labels.queue }} --tenant {{ $labels.tenant }}"
       - alert: RobustSlowProcess
         expr: histogram_quantile(0.99, sum by (node, le) (rate(robust_event_loop_delay_seconds_bucket[5m]))) > 0.2
         for: 10m

@@ -45,6 +45,8 @@ export {
   type PermissionAction,
   type PermissionSubject,
   permissionName,
+  USER_KINDS,
+  userOfResource,
 } from './permissions.ts'
 export { keepPrivate } from './private-files.ts'
 export {

@@ -43,3 +43,22 @@ export function permissionName(permission: Permission): string {
   const text = JSON.stringify([user, action, pattern, allow, ...manner, ...(isPlain ? [] : [more])])
   return createHash('sha256').update(text).digest('hex').slice(0, NAME_CHARACTERS)
 }
+
+/** Kinds of resources that are deleted with their user: the next user of that name would inherit them. */
+export const USER_KINDS = [
+  'permission',
+  'access-key',
+  'tenant-permission',
+  'topic-permission',
+] as const
+
+/** The user of a resource of those kinds: its value names one, or it has the user's name. */
+export function userOfResource({
+  name,
+  value,
+}: {
+  readonly name: string
+  readonly value: Readonly<Record<string, unknown>>
+}): string {
+  return String(value['user'] ?? name)
+}

@@ -82,3 +82,44 @@ test.each([
   expect(ran.code).toBe(code)
   expect(ran.stderr).toContain(id)
 })
+
+test('rabbitmqctl destroys nothing that its options protect', async () => {
+  await robust('queue create kept')
+  await robust('queue send kept hello')
+  for (const [command, code] of [
+    ['delete_queue kept --if-empty', 65],
+    ['delete_queue kept --help', 0],
+    ['delete_queue kept other', 64],
+    ['purge_queue kept --dry-run', 64],
+    ['purge_queue kept --vhots other', 64],
+    ['list_queues --formatter csv', 64],
+  ] as const) {
+    expect(await cluster.robust('rabbitmqctl', ...command.split(' ')), command).toMatchObject({
+      code,
+    })
+  }
+  expect(await robust('rabbitmqctl list_queues -s name,messages')).toBe('kept\t1\n')
+  await robust('rabbitmqctl delete_queue kept --if-unused')
+  expect(JSON.parse(await robust('rabbitmqctl export_definitions -')).queues).toEqual([])
+})
+
+test('rabbitmqctl lists the parameters of one virtual host', async () => {
+  await robust('rabbitmqctl add_vhost far')
+  await robust('rabbitmqctl set_parameter -p far federation-upstream old {"uri":"amqp://old"}')
+  expect(await robust('rabbitmqctl list_parameters -s')).toBe('')
+  expect(await robust('rabbitmqctl list_parameters -s -p far name')).toBe('old\n')
+})
+
+test('a user takes its permissions along, so that the next of its name has none', async () => {
+  await robust('rabbitmqctl add_user -- bob -secret')
+  await robust('rabbitmqctl set_permissions bob .* .* .*')
+  await robust('rabbitmqctl set_topic_permissions bob amq.topic .* .*')
+  await robust('user delete bob')
+  const hash = Buffer.alloc(36, 1).toString('base64')
+  await robust(`rabbitmqctl add_user bob --pre-hashed-password ${hash}`)
+  expect(JSON.parse(await robust('rabbitmqctl export_definitions -'))).toMatchObject({
+    users: [{ name: 'bob', password_hash: hash }],
+    permissions: [],
+    topic_permissions: [],
+  })
+})

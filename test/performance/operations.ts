@@ -108,7 +108,7 @@ async function backups(cluster: TestCluster): Promise<void> {
     say(`backup --rate ${rate}: ${(bytes / 1e6 / seconds).toFixed(0)} MB/s, ${p99}`)
   }
   for (let round = 0; round < RESTORES; round++) {
-    const to = ['--storage', `leveldb:${file}.${round}`, '--metadata', `${file}.metadata`]
+    const to = ['--storage', `leveldb:${file}.${round}`, '--metadata', `${file}.${round}.metadata`]
     const calm = await p99During(sleep(10_000))
     // The file is checked first, at ten times the rate.
     const restored = timed(() => robust(cluster, 'backup', 'restore', file, '--rate', '66', ...to))

@@ -45,6 +45,7 @@ test('a second cluster is refused by the storage of the first, until it takes it
 
   expect((await first.robust('cluster', 'down')).code).toBe(0)
   await node.kill()
+  expect((await first.robust('storage', 'take-over', `${url}-misspelt`)).code).not.toBe(0)
   const taken = await first.robust('storage', 'take-over', url)
   expect(taken.stdout).toMatch(/belonged to cluster local-\w+\/\w+; the next other cluster/)
   const again = await startStorageNode(url, { port: node.port })

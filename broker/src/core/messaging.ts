@@ -86,8 +86,6 @@ export class Messaging {
   /** Runs in order once this broker may acknowledge again. */
   #withheld: (() => void)[] = []
   #context: SessionContext | undefined
-  /** Messages that were not kept since storage is full. */
-  #refused = 0
   #attaches = 0
   /** Resolves when this broker knows the filters of all others, under its present registration. */
   #synced: Promise<void> | undefined
@@ -214,12 +212,12 @@ export class Messaging {
   #refuse(message: Message, route: Route, receipt: PublishConfirm | undefined): boolean {
     if (message.qos > 0) {
       if (receipt?.refusable !== true) return false
-      this.#refused++
+      this.#options.pressure.refusals++
       receipt.settle('refused')
       return true
     }
     // At most once: the live subscribers get it, and it is kept nowhere.
-    this.#refused++
+    this.#options.pressure.refusals++
     deliverLive(message, route.targets)
     const live = { ...route, logs: [], queues: [] }
     this.#forwarder.forward(message, live, { receipt: undefined, retainedShard: -1 })
@@ -666,7 +664,7 @@ export class Messaging {
       subscriptions: this.#router.liveSubscriptions,
       held: this.#forwarder.held,
       dropped: this.#forwarder.dropped,
-      unkept: this.#refused,
+      unkept: this.#options.pressure.refusals,
     }
   }
 

@@ -34,6 +34,8 @@ export class StoragePressure {
   readonly #onFull: (() => void)[] = []
   #state: PressureState = 'calm'
   #timer: Timer | undefined
+  /** Messages and batches that were turned away for lack of room. */
+  refusals = 0
 
   constructor(options: StoragePressureOptions) {
     this.#options = options
@@ -64,6 +66,13 @@ export class StoragePressure {
 
   get isFull(): boolean {
     return this.level >= FULL_FROM
+  }
+
+  /** `isFull` for a caller that refuses then, which is counted. */
+  refuses(): boolean {
+    const { isFull } = this
+    if (isFull) this.refusals++
+    return isFull
   }
 
   /**

@@ -1,16 +1,21 @@
 /** Users and their rules. Passwords come in, and never go out. */
+
 import type { RuleState, UserState } from '@robust/console'
 import {
   PERMISSION_ACTIONS,
   type Permission,
   type PermissionAction,
   permissionName,
+  USER_KINDS,
+  userOfResource,
 } from '@robust/proto'
 import type { FastifyInstance } from 'fastify'
 import { pageOf as pageOfNames } from '../core/named-page.ts'
 import type { KnownResource } from '../core/ports/resources.ts'
+import { DEFAULT_TENANT } from '../core/tenants.ts'
 import { hashPassword } from '../security/password-hash.ts'
 import { scramVerifiers } from '../security/scram.ts'
+import { TENANT_PERMISSION } from '../security/tenant-permissions.ts'
 import { type Asked, described, paged, pageOf, require, requireFilter } from './described.ts'
 import { actorOf, visitorOf } from './gate.ts'
 import type { ConsolePort, ResourceChange } from './ports.ts'
@@ -41,7 +46,11 @@ function registerUsers(app: FastifyInstance, { resources, change, record }: Cons
       const page = pageOf(query)
       const found = pageOfNames(resources.list('user', ''), page, ({ name }) => name)
       const next = found.length < page.limit ? null : (found.at(-1)?.name ?? null)
-      return { items: found.map(userState), next }
+      const vhosts = new Map<string, string[]>(found.map(({ name }) => [name, []]))
+      for (const { name, tenant } of resources.list(TENANT_PERMISSION)) {
+        vhosts.get(name)?.push(tenant === DEFAULT_TENANT ? '/' : tenant)
+      }
+      return { items: found.map((user) => userState(user, vhosts.get(user.name) ?? [])), next }
     },
   )
   const body = {
@@ -83,9 +92,11 @@ function registerUsers(app: FastifyInstance, { resources, change, record }: Cons
     async (request, reply) => {
       const { name = '' } = request.params
       require(resources.get('user', '', name) !== undefined, `there is no user ${name}`)
-      const own: ResourceChange[] = (['permission', 'access-key'] as const).flatMap((kind) =>
+      const own: ResourceChange[] = USER_KINDS.flatMap((kind) =>
         Array.from(resources.list(kind))
-          .filter(({ value }) => JSON.parse(value).user === name)
+          .filter(
+            (each) => userOfResource({ name: each.name, value: JSON.parse(each.value) }) === name,
+          )
           .map((each) => ({ kind, tenant: each.tenant, name: each.name, value: undefined })),
       )
       const { user: by } = visitorOf(request)
@@ -159,9 +170,21 @@ function registerRules(app: FastifyInstance, { resources, change, record }: Cons
   )
 }
 
-function userState({ name, value }: KnownResource): UserState {
-  const { credentials = {}, tags = [], disabled = false } = JSON.parse(value)
-  return { name, tags, hasPassword: credentials.password !== undefined, isDisabled: disabled }
+function userState({ name, value }: KnownResource, vhosts: readonly string[]): UserState {
+  const {
+    credentials = {},
+    tags = [],
+    disabled = false,
+    tenant = DEFAULT_TENANT,
+  } = JSON.parse(value)
+  return {
+    name,
+    tags,
+    tenant,
+    vhosts,
+    hasPassword: credentials.password !== undefined,
+    isDisabled: disabled,
+  }
 }
 
 /** Two tenants can have the same rule. */

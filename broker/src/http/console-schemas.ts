@@ -150,7 +150,14 @@ export const CONSOLE_SCHEMAS = [
       object({ topic: text(), partition: number(), before: orNull('integer'), offset: number() }),
     ),
   }),
-  record('User', { name: text(), tags: list(text()), hasPassword: flag, isDisabled: flag }),
+  record('User', {
+    name: text(),
+    tags: list(text()),
+    tenant: text(),
+    vhosts: list(text()),
+    hasPassword: flag,
+    isDisabled: flag,
+  }),
   pageSchema('UserPage', 'User'),
   record('Rule', {
     id: text(),

@@ -1,7 +1,8 @@
 /** Ports through which the HTTP server reaches the broker and the cluster. */
+
 import type { handleUnaryCall } from '@grpc/grpc-js'
 import type { LocalState } from '@robust/console'
-import type { admin, control, JoinedPage, placement } from '@robust/proto'
+import type { admin, control, JoinedPage, placement, USER_KINDS } from '@robust/proto'
 import type { Message } from '../core/message.ts'
 import type { Headers } from '../core/message-mappings.ts'
 import type { Actor, RecordAction } from '../core/ports/audit.ts'
@@ -103,7 +104,7 @@ export type OperatorCalls = {
 }
 
 export interface ResourceChange {
-  readonly kind: 'topic' | 'user' | 'permission' | 'access-key' | 'setting'
+  readonly kind: 'topic' | 'user' | 'setting' | (typeof USER_KINDS)[number]
   readonly tenant?: string
   readonly name: string
   /** Undefined: it goes. */

@@ -77,11 +77,11 @@ function settingOf(name: string): SettingName {
 
 function stateOf({ resources, flags }: ConsolePort, name: SettingName): SettingState {
   const schema: SettingSchema = SETTINGS[name]
-  const { type, description, role, default: fallback } = schema
+  const { type, description, role } = schema
   const stored = resources.get('setting', '', name)?.value
   const flag = flags[name]
-  const found = stored ?? flag
-  const value = found === undefined ? fallback : shownSetting(JSON.parse(found))
+  const fallback = flag === undefined ? schema.default : shownSetting(JSON.parse(flag))
+  const value = stored === undefined ? fallback : shownSetting(JSON.parse(stored))
   return {
     name,
     description,

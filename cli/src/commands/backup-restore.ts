@@ -78,6 +78,7 @@ async function unpack(
   { url, metadata }: { url: string | undefined; metadata: string },
 ): Promise<number> {
   if (url === undefined) throw usageError('--metadata needs --storage, which gets the messages')
+  if (existsSync(metadata)) throw usageError(`${metadata} exists, and a restore overwrites nothing`)
   await writeWhole(metadata, async (append) => {
     await fillStorage(context, backup, url)
     await append(backup.metadata)

@@ -49,8 +49,8 @@ export function chaosReplay(
   file: string,
   options: ChaosOptions,
 ): Promise<number> {
-  const { text, seed, durationMs } = parseReport(file)
-  return run(context, { text, seed }, { ...options, duration: durationMs })
+  const { text, seed, durationMs, clients } = parseReport(file)
+  return run(context, { text, seed }, { clients, ...options, duration: durationMs })
 }
 
 export function chaosList({ output, format }: Context): number {
@@ -110,11 +110,11 @@ async function run(
       exit: exitCodes.tryAgain,
     })
   })
+  if (isTable) printReport(context, report)
+  else output.json(report)
   if (options.report !== undefined) {
     writeFileSync(options.report, `${JSON.stringify(report, undefined, 2)}\n`)
   }
-  if (isTable) printReport(context, report)
-  else output.json(report)
   if (signal.aborted) throw interrupted(signal.reason)
   if (!isGood(report)) return exitCodes.failed
   return report.notInflicted.length > 0 ? exitCodes.tryAgain : exitCodes.ok
@@ -194,11 +194,11 @@ function readScenario(file: string): string {
   })
 }
 
-function parseReport(file: string): Pick<Report, 'text' | 'seed' | 'durationMs'> {
+function parseReport(file: string): Pick<Report, 'text' | 'seed' | 'durationMs' | 'clients'> {
   try {
-    const { text, seed, durationMs } = JSON.parse(readFileSync(file, 'utf8')) as Report
+    const { text, seed, durationMs, clients } = JSON.parse(readFileSync(file, 'utf8')) as Report
     const isReport = typeof text === 'string' && typeof seed === 'number' && durationMs > 0
-    if (isReport) return { text, seed, durationMs }
+    if (isReport) return { text, seed, durationMs, clients }
     throw new Error('it is not what robust chaos run --report writes')
   } catch (error) {
     throw new CliError('BAD_VALUE', {

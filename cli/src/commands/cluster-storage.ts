@@ -23,7 +23,7 @@ export async function refuseForeignData(context: Context, storageUrl: string): P
     const url = withoutPassword(storageUrl)
     throw new CliError('CLUSTER_EXISTS', {
       message: `${url} holds the data of another cluster`,
-      cause: `shard ${shard} has epoch ${epoch}`,
+      cause: `shard ${shard} has epoch ${epoch}. If an interrupted restore left it, remove it and restore again`,
       hint: hintFor(url),
       exit: exitCodes.cannotCreate,
     })

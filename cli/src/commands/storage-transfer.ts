@@ -108,6 +108,8 @@ export async function storageTakeOver(
   url: string,
   { cluster }: { readonly cluster?: string },
 ): Promise<number> {
+  // Only a reader fails on a misspelt path: a writer would make a new storage there.
+  await withStorage(context, { url, forReading: true }, async () => exitCodes.ok)
   return withStorage(context, { url, forReading: false }, async (adapter) => {
     if (adapter.takeOver === undefined) {
       throw usageError(

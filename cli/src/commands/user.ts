@@ -1,4 +1,5 @@
 /** `robust user`: who may connect. Passwords leave this process as hashes only. */
+import { USER_KINDS, userOfResource } from '@robust/proto'
 import { addressesOf, type TargetOptions, who } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
@@ -94,19 +95,13 @@ export async function userDelete(
 ): Promise<number> {
   const addresses = addressesOf(context, options)
   const { version } = await existing(addresses, name)
-  const rules = await listResources(addresses, 'permission')
-  const own = rules.filter(({ value }) => value['user'] === name)
-  const gone: ResourceChange[] = own.map((rule) => ({
-    kind: 'permission',
-    tenant: rule.tenant,
-    name: rule.name,
-    value: undefined,
-    expectedVersion: rule.version,
-  }))
-  const keys = await listResources(addresses, 'access-key')
-  for (const key of keys.filter(({ value }) => value['user'] === name)) {
-    const { version: expectedVersion } = key
-    gone.push({ kind: 'access-key', name: key.name, value: undefined, expectedVersion })
+  const gone: ResourceChange[] = []
+  for (const kind of USER_KINDS) {
+    for (const each of await listResources(addresses, kind)) {
+      if (userOfResource(each) !== name) continue
+      const { tenant, version: expectedVersion } = each
+      gone.push({ kind, tenant, name: each.name, value: undefined, expectedVersion })
+    }
   }
   const user: ResourceChange = { kind: 'user', name, value: undefined, expectedVersion: version }
   const { length } = await listResources(addresses, 'user')

@@ -32,8 +32,14 @@ const ROLES = {
 
 type Role = keyof typeof ROLES
 
-function roleOf({ tags }: UserState): Role {
-  return tags.includes('admin') ? 'admin' : tags.includes('monitoring') ? 'monitoring' : 'none'
+function rightsOf({ tags, tenant, vhosts }: UserState): string {
+  if (tags.includes('admin')) return ROLES.admin
+  const rights = [
+    tags.includes('tenant-admin') && `Everything in ${tenant}`,
+    tags.includes('monitoring') && ROLES.monitoring,
+    vhosts.length > 0 && `What rules allow, and its AMQP permissions in ${vhosts.join(', ')}`,
+  ]
+  return rights.filter(Boolean).join('. ') || ROLES.none
 }
 
 function Users({ mayChange, isOpen }: { readonly mayChange: boolean; readonly isOpen: boolean }) {
@@ -58,7 +64,8 @@ function Users({ mayChange, isOpen }: { readonly mayChange: boolean; readonly is
         empty={<p>There are no users.</p>}
         columns={[
           { title: 'User', cell: ({ name }) => name },
-          { title: 'May', cell: (user) => ROLES[roleOf(user)] },
+          { title: 'May', cell: rightsOf },
+{ title: 'Tenant', cell: ({ tenant }) => tenant, isExtra: true },
           {
             title: 'State',
             cell: ({ isDisabled }) => (
@@ -152,7 +159,7 @@ function Rules({ mayChange }: { readonly mayChange: boolean }) {
         list={list}
         placeholder="Find a user or an address"
         keyOf={({ id }) => id}
-        empty={<p>There are no rules: users who are no administrators may do nothing.</p>}
+        empty={<p>There are no rules.</p>}
         columns={[
           { title: 'User', cell: ({ user }) => (user === '*' ? 'everybody' : user) },
           {

@@ -139,7 +139,7 @@ export function QueuePage() {
   const ready = data?.counts?.ready ?? 0
   const purge = (): void =>
     confirmed({
-      text: `Delete ${plural(ready, 'message')} of ${name}? They cannot be brought back.`,
+      text: `Delete all messages of ${name}: ${plural(ready, 'ready message')}, and the delayed ones too? They cannot be brought back.`,
       action: 'Delete messages',
       run: () =>
         void act(

@@ -125,7 +125,9 @@ export async function restoreBackup(
     throw new StorageError('INVALID', message)
   }
   if ((await storage.shards()).length > 0) {
-    throw new StorageError('INVALID', 'The storage holds shards already: restore into an empty one')
+    const message =
+      'The storage holds shards already: restore into an empty one. If an interrupted restore left them, remove its folder (Redis: robust storage purge)'
+    throw new StorageError('INVALID', message)
   }
   const owner = 'robust backup restore'
   await Promise.all(shards.map(({ shard, epoch }) => storage.open({ shard, epoch, owner })))

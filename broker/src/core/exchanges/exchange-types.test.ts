@@ -127,6 +127,12 @@ describe('headers exchange', () => {
     },
   )
 
+  test('a pattern of more words than AMQP 0-9-1 can send is refused', () => {
+    const type = typeOf({ type: 'topic', arguments: {} })
+    expect(type?.bindingRefusal?.(rule(`${'.'.repeat(254)}#`, {}))).toBeUndefined()
+    expect(type?.bindingRefusal?.(rule(`${'.'.repeat(256)}#`, {}))).toContain('256 words')
+  })
+
   test('an unknown x-match is refused', () => {
     const type = typeOf({ type: 'headers', arguments: {} })
     expect(type?.bindingRefusal?.(rule('', { 'x-match': 'most' }))).toContain('x-match')

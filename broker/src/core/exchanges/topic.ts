@@ -10,7 +10,16 @@ import { DirectMatcher } from './direct.ts'
 import type { BindingRule, ExchangeType, Matcher, RoutedMessage, Visit } from './matcher.ts'
 import { firstOf, forEachOf, type OneOrMore, withoutValue, withValue } from './one-or-more.ts'
 
-export const topic: ExchangeType = { matcher: () => new TopicMatcher() }
+/** All that fit into a key of AMQP 0-9-1. Other protocols have longer keys, and each word may cost a node. */
+const WORDS_MAX = 256
+
+export const topic: ExchangeType = {
+  matcher: () => new TopicMatcher(),
+  bindingRefusal: ({ routingKey }) =>
+    hasWildcard(routingKey) && wordsOf(routingKey).length > WORDS_MAX
+      ? `a pattern has at most ${WORDS_MAX} words`
+      : undefined,
+}
 
 const ANY_WORD = '*'
 const ANY_WORDS = '#'

@@ -342,7 +342,7 @@ export class PartitionLog {
     looks: DecompressionBudget = newDecompressionBudget(),
   ): Promise<Appended> {
     const { pressure, clock } = this.#options
-    if (pressure.isFull) return Promise.resolve({ fault: 'full' })
+    if (pressure.refuses()) return Promise.resolve({ fault: 'full' })
     const batches = splitBatches(bytes, { policy: this.policy, nowMs: clock.wallMs(), looks })
     if (!Array.isArray(batches)) return Promise.resolve(batches)
     const [first] = batches
@@ -366,7 +366,7 @@ export class PartitionLog {
     isPromised = false,
   ): number | AppendFault {
     const { pressure, clock } = this.#options
-    if (pressure.isFull) return 'full'
+    if (pressure.refuses()) return 'full'
     const { compact, batchBytesMax } = this.policy
     if (compact && record.key === null && !isPromised) return 'keyless'
     if ((record.value?.length ?? 0) > batchBytesMax && !isPromised) return 'too-large'

@@ -223,7 +223,7 @@ export class QueueClient implements Queues, QueueRoutes {
     const known = this.#options.table.knownOf(key)
     // A plan is for the shard of the key, whether or not a queue has that name.
     if (request.kind === 'commit' && (known === undefined || known.stream !== undefined)) {
-      if (this.#options.pressure.isFull) throw new BrokerError('REFUSED', 'storage is full')
+      if (this.#options.pressure.refuses()) throw new BrokerError('REFUSED', 'storage is full')
       const place = {
         tenant: tenantOf(key),
         name: queueNameOf(key),
@@ -248,7 +248,8 @@ export class QueueClient implements Queues, QueueRoutes {
       return this.#askStream(known, request)
     if (request.kind === 'receive') return this.#receive(known, request, options)
     const adds = request.kind === 'send' || request.kind === 'prepare' || request.kind === 'commit'
-    if (adds && this.#options.pressure.isFull) throw new BrokerError('REFUSED', 'storage is full')
+    if (adds && this.#options.pressure.refuses())
+      throw new BrokerError('REFUSED', 'storage is full')
     const { waitMs = SHARD_WAIT_MS } = options
     if (request.kind === 'purge' || request.kind === 'clear')
       return this.#empty(known, request, waitMs)

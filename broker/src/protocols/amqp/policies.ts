@@ -125,7 +125,8 @@ function argumentsOf(definition: Definition): Table {
 }
 
 function fieldOf(value: unknown): Field {
-  return Number.isSafeInteger(value) ? long(value as number) : text(String(value))
+  if (Number.isSafeInteger(value)) return long(value as number)
+  return text(typeof value === 'object' ? JSON.stringify(value) : String(value))
 }
 
 export interface Matching {

@@ -2,11 +2,11 @@
  * `/api/users` and `/api/permissions`. Users are the broker's own, for all protocols: an administrator has the tag `admin`
  * there, and may do everything. Permissions hold for AMQP.
  */
+import { USER_KINDS, userOfResource } from '@robust/proto'
 import { namePattern } from '../../../security/name-pattern.ts'
 import { FOREIGN_HASHES, hashPassword } from '../../../security/password-hash.ts'
 import { scramVerifiers } from '../../../security/scram.ts'
 import { TENANT_PERMISSION } from '../../../security/tenant-permissions.ts'
-import { TOPIC_PERMISSION } from '../../../security/topic-permissions.ts'
 import { badRequest, type Call, CREATED, DONE, notFound, type Route } from './call.ts'
 import { isObject, type JsonObject } from './json-values.ts'
 import { listed } from './lists.ts'
@@ -125,20 +125,13 @@ function userAt(call: Call, name: string): Entry {
 async function deleteUsers(call: Call, names: readonly string[]): Promise<void> {
   const { metadata } = call.services
   const users = names.map((name) => userAt(call, name).name)
-  const isTheirs = ({ value }: Entry) => users.includes(String(value['user']))
-  const gone = (kind: string, entries: readonly Entry[]): EntryChange[] =>
-    entries.map(({ tenant, name }) => ({ kind, tenant, name, value: undefined }))
   await metadata.change([
     ...users.map((name) => ({ kind: USER, tenant: '', name, value: undefined })),
-    ...gone('permission', metadata.list('permission').filter(isTheirs)),
-    ...gone('access-key', metadata.list('access-key').filter(isTheirs)),
-    ...gone(
-      TENANT_PERMISSION,
-      metadata.list(TENANT_PERMISSION).filter(({ name }) => users.includes(name)),
-    ),
-    ...gone(
-      TOPIC_PERMISSION,
-      metadata.list(TOPIC_PERMISSION).filter(({ name }) => users.includes(name)),
+    ...USER_KINDS.flatMap((kind) =>
+      metadata
+        .list(kind)
+        .filter((each) => users.includes(userOfResource(each)))
+        .map(({ tenant, name }) => ({ kind, tenant, name, value: undefined })),
     ),
   ])
 }
