@@ -79,8 +79,8 @@ interface Staged {
   /** Logs in which batches are replaced, and logs that are cut: a commit does not do both to one. */
   readonly replaced: Set<string>
   readonly cut: Set<string>
-  /** Logs that are not cut ahead of this commit. */
-  readonly pinned: Set<string>
+  /** Offsets beyond which logs are not cut ahead of this commit. */
+  readonly pinned: Map<string, number>
   bytes: number
   count: number
   /** Operations that are added when nothing else will be, by the part that adds them. */
@@ -238,9 +238,10 @@ export class ShardWriter {
     staged.operations.push({ kind: 'trim', log, beforeOffset })
   }
 
-  /** Records of the log are wanted unless this commit is stored, so full storage does not cut it ahead. Within `batch`. */
-  pin(log: string): void {
-    this.#stage(0).pinned.add(log)
+  /** Records from the offset on are wanted unless this commit is stored, so full storage does not cut them ahead. Within `batch`. */
+  pin(log: string, fromOffset = 0): void {
+    const { pinned } = this.#stage(0)
+    pinned.set(log, Math.min(fromOffset, pinned.get(log) ?? fromOffset))
   }
 
   /** The log is gone and begins at 0 again, records staged just before included. */
@@ -473,22 +474,20 @@ export class ShardWriter {
    * what is cut, whatever becomes of the rest, and it is cut once more in its turn.
    */
   #freeing(): Operation[] {
-    const cuts = new Map<string, Operation>()
+    const cuts = new Map<string, number>()
     for (const { operations } of this.#queue) {
-      for (const operation of operations) {
-        if (operation.kind !== 'trim') continue
-        const isDone = this.#freed.get(operation.log) === operation.beforeOffset
-        if (!isDone) cuts.set(operation.log, operation)
-      }
+      for (const each of operations) if (each.kind === 'trim') cuts.set(each.log, each.beforeOffset)
     }
-    for (const { log, before: beforeOffset } of this.sweeper.trims()) {
-      const isDone = this.#freed.get(log) === beforeOffset
-      if (!isDone) cuts.set(log, { kind: 'trim', log, beforeOffset })
+    for (const { log, before } of this.sweeper.trims())
+      cuts.set(log, Math.max(before, cuts.get(log) ?? 0))
+    for (const { replaced, pinned } of this.#queue) {
+      // A range that is to be replaced must still be there in its turn.
+      for (const log of replaced) cuts.delete(log)
+      for (const [log, from] of pinned) cuts.set(log, Math.min(from, cuts.get(log) ?? 0))
     }
-    // A range that is to be replaced must still be there in its turn.
-    for (const { replaced } of this.#queue) for (const log of replaced) cuts.delete(log)
-    for (const { pinned } of this.#queue) for (const log of pinned) cuts.delete(log)
-    return [...cuts.values()]
+    return [...cuts]
+      .filter(([log, before]) => before > 0 && before !== this.#freed.get(log))
+      .map(([log, beforeOffset]) => ({ kind: 'trim', log, beforeOffset }))
   }
 
   #openInStorage(): Promise<OpenResult> {
@@ -544,7 +543,7 @@ function newStaged(): Staged {
     appends: new Map(),
     replaced: new Set(),
     cut: new Set(),
-    pinned: new Set(),
+    pinned: new Map(),
     bytes: 0,
     count: 0,
     late: new Map(),

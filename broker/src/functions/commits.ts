@@ -40,7 +40,7 @@ const DECIDED = 'queue-commit-decided/'
 /** The plan is not decided, and other queues keep messages for it. Older brokers do not look here. */
 const KEEPING = 'queue-commit-keeping/'
 const RETRY_MS = 200
-/** Transactions are decided and settled long before, or their broker has died. */
+/** Messages are kept for so long after the broker of their transaction has died. */
 const KEPT_MS = 30_000
 const GIVE_BACK = { kind: 'release', delayMs: undefined, failed: true } as const
 
@@ -162,13 +162,18 @@ export class Commits {
     const deciding = plan.settlements.find(({ queue }) => queue === plan.decidedBy)
     const others = keptFor(plan)
     const isOvertaken = others.length > 0 && !(await this.#keep(others))
-    const queue = deciding && (await this.#options.open(deciding.queue).catch(unlessGone))
-    if (deciding !== undefined && queue !== undefined) {
-      if (await queue.settleAsOne(id, deciding.settlements, { stage, isOvertaken })) return true
-    } else if (!isOvertaken) {
-      stage()
-      await this.#committed()
-      return true
+    const stopRenewing = others.length > 0 && !isOvertaken ? this.#renew(others) : undefined
+    try {
+      const queue = deciding && (await this.#options.open(deciding.queue).catch(unlessGone))
+      if (deciding !== undefined && queue !== undefined) {
+        if (await queue.settleAsOne(id, deciding.settlements, { stage, isOvertaken })) return true
+      } else if (!isOvertaken) {
+        stage()
+        await this.#committed()
+        return true
+      }
+    } finally {
+      if (stopRenewing !== undefined) await stopRenewing()
     }
     await this.#giveBack(others)
     return false
@@ -176,13 +181,24 @@ export class Commits {
 
   /** Has the queues keep their messages from other consumers. False: one of the messages is not the client's any more. */
   async #keep(queues: CommitPlan['settlements']): Promise<boolean> {
-    const replies = await Promise.all(
-      queues.map(({ queue, settlements }) => {
-        const receipts = settlements.map(({ receipt }) => receipt)
-        return this.#insist(queue, { kind: 'resume', receipts, leaseMs: KEPT_MS, asOne: true })
-      }),
-    )
+    const replies = await Promise.all(queues.map((each) => this.#insist(each.queue, keeping(each))))
     return replies.every(isGranted)
+  }
+
+  /** A decision may wait for storage for longer than messages are kept. The returned function resolves when no renewal is under way. */
+  #renew(queues: CommitPlan['settlements']): () => Promise<unknown> {
+    const { ask, clock } = this.#options
+    let asked: Promise<unknown> = Promise.resolve()
+    const renew = (): void => {
+      // None waits for the one before: a lease is longer at once, but the answer waits for storage too.
+      asked = Promise.allSettled(queues.map((each) => ask(each.queue, keeping(each))))
+      timer = clock.after(KEPT_MS / 3, renew)
+    }
+    let timer = clock.after(KEPT_MS / 3, renew)
+    return () => {
+      timer.cancel()
+      return asked
+    }
   }
 
   /** Messages that were kept have no consumer any more whose end would give them back. */
@@ -244,6 +260,11 @@ function keptFor({
 }: CommitPlan): CommitPlan['settlements'] {
   if (decidedBy === undefined || sends.length + published.length === 0) return []
   return settlements.filter(({ queue }) => queue !== decidedBy)
+}
+
+function keeping({ settlements }: CommitPlan['settlements'][number]): QueueRequest {
+  const receipts = settlements.map(({ receipt }) => receipt)
+  return { kind: 'resume', receipts, leaseMs: KEPT_MS, asOne: true }
 }
 
 function isGranted(reply: QueueReply | undefined): boolean {

@@ -19,6 +19,9 @@ export interface SeenMessage {
 /** Moves between queues are told apart for this long: a move whose outcome is unknown is repeated before. */
 export const MOVES_REMEMBERED_MS = 600_000
 
+/** After an outage of any length, other shards have so long to open and to repeat their moves. */
+const GRACE_MS = 60_000
+
 type Policy = Pick<QueuePolicy, 'deduplicationMs' | 'deduplicationBy' | 'deduplicationScope'>
 
 interface Key {
@@ -72,6 +75,7 @@ export class Deduplication {
   /** Each in the order of their end. Moves are apart, since they are remembered for another time. */
   readonly #sent: Seen = new Map()
   readonly #moved: Seen = new Map()
+  #forgetsFromMs = 0
 
   constructor(prefix: string) {
     this.#prefix = prefix
@@ -85,17 +89,20 @@ export class Deduplication {
     return id.startsWith('m') ? this.#moved : this.#sent
   }
 
-  restore(key: string, value: Uint8Array): void {
+  restore(key: string, value: Uint8Array, nowMs: number): void {
     const rest = key.slice(this.#prefix.length)
     const at = rest.indexOf('/')
     const seen = JSON.parse(Buffer.from(value).toString()) as SeenMessage
     const id = rest.slice(at + 1)
     this.#seenOf(id).set(id, { ...seen, untilMs: Number(rest.slice(0, at)) })
+    if (this.#moved.size > 0) this.#forgetsFromMs = nowMs + GRACE_MS
   }
 
   find(id: string, nowMs: number): SeenMessage | undefined {
-    const seen = this.#seenOf(id).get(id)
-    return seen !== undefined && seen.untilMs > nowMs ? seen : undefined
+    const all = this.#seenOf(id)
+    const seen = all.get(id)
+    const isKept = all === this.#moved && nowMs < this.#forgetsFromMs
+    return seen !== undefined && (seen.untilMs > nowMs || isKept) ? seen : undefined
   }
 
   remember(id: string, seen: SeenMessage, untilMs: number): Operation {
@@ -123,6 +130,7 @@ export class Deduplication {
 
   /** Forgets expired ids: each operation is for a commit of its own, so that none is large. */
   *forget(nowMs: number): Iterable<Operation> {
+    if (nowMs < this.#forgetsFromMs) return
     let from = this.#prefix
     let forgotten = 0
     for (const untilMs of this.#takeExpired(nowMs)) {

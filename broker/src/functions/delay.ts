@@ -198,9 +198,22 @@ export class Delay {
 
   /** Reads what comes after the window, until it is full or nothing is left. */
   async #fill(): Promise<void> {
+    this.#added = new Map()
+    try {
+      await this.#readOn()
+    } finally {
+      // The pages before a failed one have moved the horizon past some of these.
+      for (const waiting of this.#added.values()) {
+        if (this.#isInWindow(waiting.key)) this.#remember(waiting)
+      }
+      this.#added = undefined
+      this.#shrink()
+    }
+  }
+
+  async #readOn(): Promise<void> {
     const { prefix, writer, storage } = this.#options
     const { to } = rangeOf(prefix)
-    this.#added = new Map()
     // A message that left the window before it was stored would not be found.
     await this.#committed()
     while (this.#horizon !== undefined) {
@@ -214,11 +227,6 @@ export class Delay {
       }
       this.#horizon = page.next
     }
-    for (const waiting of this.#added.values()) {
-      if (this.#isInWindow(waiting.key)) this.#remember(waiting)
-    }
-    this.#added = undefined
-    this.#shrink()
   }
 
   #committed(): Promise<void> {

@@ -170,7 +170,7 @@ export class QueueStore {
       listOf(gone, level).push(offset)
     }
     for await (const { key, value: seen } of this.#scan(this.keys.deduplication)) {
-      this.deduplication.restore(key, seen)
+      this.deduplication.restore(key, seen, this.nowMs)
     }
     for (const [level, next, expected = 0] of state.lanes) {
       this.lane(level).resume(expected)

@@ -184,6 +184,8 @@ export class PartitionLog {
   #keys: KeyFilterBuilder | undefined
   #generation = 0
   #producersStored = false
+  /** The offset of the last checkpoint, if a transaction was open there. */
+  #openCheckpoint: number | undefined
   #isStopped = false
   readonly #pending: NewRecord[] = []
   #pendingBytes = 0
@@ -231,6 +233,7 @@ export class PartitionLog {
     this.#producersStored = producers !== undefined
     // Without a checkpoint nobody was known when the last segment was closed.
     const noteFrom = producers === undefined ? from : this.producers.restore(decodeJson(producers))
+    if (this.producers.firstOpenOffset !== undefined) this.#openCheckpoint = noteFrom
     await this.#replay(from, noteFrom)
     this.producers.restoreAborted(aborted)
   }
@@ -613,6 +616,10 @@ export class PartitionLog {
   /** The next owner learns of producers and tokens from this, and from the batches behind it. */
   #checkpoint(): void {
     const { writer } = this.#options
+    // Until this one is stored, the next owner needs the markers behind the one before.
+    if (this.#openCheckpoint !== undefined) writer.pin(this.name, this.#openCheckpoint)
+    const isOpen = this.producers.firstOpenOffset !== undefined
+    this.#openCheckpoint = isOpen ? writer.endOf(this.name) : undefined
     if (!this.#tokens.isEmpty) {
       writer.put(tokensKey(this.name), encodeJson(this.#tokens.checkpoint()))
     }

@@ -1,6 +1,6 @@
 // Transactions over queues of several shards, whose owners come and go.
 
-import { createMemoryStorage } from '@robust/storage-adapters'
+import { createMemoryStorage, StorageError } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { ConsumerProbe } from '../../testing/consumer-probe.ts'
 import {
@@ -448,4 +448,44 @@ test('a dead-letter queue takes the overflow of a transaction', async () => {
   expect(await a.queues.client.ask('spill', { kind: 'figures' })).toMatchObject({
     figures: { ready: 1 },
   })
+})
+
+/** Fails every commit from the first one on that has such a change of a plan, until the spy is restored. */
+function failFrom(change: 'put' | 'delete') {
+  const real = cluster.storage.commit.bind(cluster.storage)
+  let fails = false
+  return vi.spyOn(cluster.storage, 'commit').mockImplementation(async (request) => {
+    fails ||= request.operations.some(
+      (each) => each.kind === change && each.key.startsWith('queue-commit/'),
+    )
+    if (fails) throw new StorageError('FULL', 'there is no room')
+    return real(request)
+  })
+}
+
+test('a commit is not doubled by a power cut of an hour', async () => {
+  const failing = failFrom('delete')
+  const state = commit([], [from, one], 'm')
+  await cluster.clock.advance(1_000)
+  expect(state.outcome).toBe('accepted')
+  for (const name of ['a', 'b', 'c']) await cluster.kill(name)
+  failing.mockRestore()
+  await cluster.clock.advance(3_600_000)
+  const next = cluster.join('d')
+  await cluster.ownAll(() => 'd')
+  await cluster.clock.advance(3_000)
+  expect([await drain(next, from), await drain(next, one)]).toEqual([['m'], ['m']])
+})
+
+test('nobody else gets what a commit acknowledges, however long it waits for room', async () => {
+  const settled = [...(await consumed()).messages, ...(await consumed(one)).messages]
+  const other = await ConsumerProbe.open(b, { queue: one, credit: 5 })
+  await a.queues.client.create(nameAt(2), {})
+  const failing = failFrom('put')
+  const state = commit(settled, [nameAt(2)], 'out')
+  for (let second = 0; second < 70; second++) await cluster.clock.advance(1_000)
+  failing.mockRestore()
+  await cluster.clock.advance(3_000)
+  expect(await drain(a, nameAt(2)), state.outcome).toEqual(['out'])
+  expect(other.values).toEqual([])
 })

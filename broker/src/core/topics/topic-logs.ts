@@ -15,6 +15,7 @@ import type { Topics } from './topics.ts'
 export { decompress } from '@robust/storage-adapters'
 export { type DecompressionBudget, newDecompressionBudget } from '../logs/batch-checks.ts'
 export type { AppendFault, PartitionLog, VerifyTransaction } from '../logs/partition-log.ts'
+export { SequenceGaps } from '../logs/sequence-gaps.ts'
 export { type NewRecord, RecordReader, type StoredRecord } from './record-reader.ts'
 export type { Topic } from './topic.ts'
 

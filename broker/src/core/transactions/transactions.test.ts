@@ -1,6 +1,6 @@
 /** Transactions over several brokers' cores, whose owners go at any moment. */
-import { createMemoryStorage } from '@robust/storage-adapters'
-import { beforeEach, describe, expect, test } from 'vitest'
+import { createMemoryStorage, StorageError } from '@robust/storage-adapters'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { CoreCluster, type CoreNode } from '../../testing/core-cluster.ts'
 import { batchOf } from '../../testing/log-fixtures.ts'
 import { settle } from '../../testing/virtual-clock.ts'
@@ -401,4 +401,25 @@ test('join asks no coordinator about an epoch that none has given', async () => 
   const join = { ...(await init()), epoch: -1, adds: true, partitions: [], groups: [] }
   const outcome = await during(node('c').transactions.client.join(ID, join))
   expect(outcome).toEqual({ fault: 'unknown-producer' })
+})
+
+test('full storage frees what it can, but no marker that the next owner needs', async () => {
+  const producer = await init()
+  await write(producer, 'v')
+  const log = await served(0)
+  log.closeSegment()
+  await end(producer, true)
+  await settle()
+  const real = cluster.storage.commit.bind(cluster.storage)
+  const full = vi.spyOn(cluster.storage, 'commit').mockImplementation(async (request) => {
+    if (request.operations.every(({ kind }) => kind === 'trim')) return real(request)
+    throw new StorageError('FULL', 'there is no room')
+  })
+  log.deleteBefore(2)
+  await cluster.clock.advance(1_000)
+  await cluster.kill('b')
+  full.mockRestore()
+  await cluster.own(shardOfPartition(0), 'c')
+  const { producers, startOffset } = await served(0)
+  expect([producers.firstOpenOffset, startOffset]).toEqual([undefined, 1])
 })

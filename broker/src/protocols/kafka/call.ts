@@ -4,7 +4,7 @@ import type { RecordAction } from '../../core/ports/audit.ts'
 import type { Clock } from '../../core/ports/clock.ts'
 import type { Latencies, Tracing } from '../../core/ports/telemetry.ts'
 import { qualified } from '../../core/tenants.ts'
-import type { TopicLogs } from '../../core/topics/topic-logs.ts'
+import type { SequenceGaps, TopicLogs } from '../../core/topics/topic-logs.ts'
 import type { Transactions } from '../../core/transactions/transactions.ts'
 import type { Operation, Subject } from '../../security/access.ts'
 import type { Permissions } from '../../security/permissions.ts'
@@ -74,6 +74,7 @@ export interface Caller {
   readonly identity: ClientIdentity
   /** The client has gone, or is sent away: nothing need be waited for. */
   readonly gone: AbortSignal
+  readonly gaps: SequenceGaps
   /** It is not read again before so many ms. */
   readonly mute: (ms: number) => void
 }

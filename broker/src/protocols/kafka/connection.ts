@@ -5,6 +5,7 @@
 import type { Duplex } from 'node:stream'
 import { readInto, type Sink } from '@robust/proto/node-internals'
 import type { Clock, Timer } from '../../core/ports/clock.ts'
+import { SequenceGaps } from '../../core/topics/topic-logs.ts'
 import { homeOf } from '../../security/access.ts'
 import type { Peer } from '../shared/listener.ts'
 import type { ConnectedClient, ProtocolLog } from '../shared/protocol-server.ts'
@@ -43,6 +44,7 @@ export class KafkaConnection {
   readonly identity: ClientIdentity
   readonly #options: KafkaConnectionOptions
   readonly #frames: Frames
+  readonly #gaps = new SequenceGaps()
   readonly #gone = new AbortController()
   readonly #connectedAtMs: number
   /** The name that the client gives itself. */
@@ -194,6 +196,7 @@ export class KafkaConnection {
     const caller = {
       identity: this.identity,
       gone: this.#gone.signal,
+      gaps: this.#gaps,
       remote: this.#options.peer.address,
       mute: (ms: number) => this.#mute(ms),
     }

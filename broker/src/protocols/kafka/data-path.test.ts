@@ -440,3 +440,25 @@ describe('times of records', () => {
     expect(await produceAt(times, policy)).toEqual(answer)
   })
 })
+
+describe('a producer that the partition does not know', () => {
+  async function send(name: string, baseSequence: number) {
+    const records = Buffer.from(batchOf(['k=v'], { producerId: 7, producerEpoch: 0, baseSequence }))
+    const topics = [{ name, topicId: NO_ID, partitions: [{ index: 0, records }] }]
+    const request = { transactionalId: null, acks: -1, timeoutMs: 1_000, topics }
+    return (await client.ask(PRODUCE, 12, request)).topics[0]?.partitions[0]?.errorCode
+  }
+
+  test.each([
+    ['orders', 0, ERROR.KAFKA_STORAGE_ERROR],
+    ['orders', 40, ERROR.KAFKA_STORAGE_ERROR],
+    ['late', 0, ERROR.UNKNOWN_TOPIC_OR_PARTITION],
+  ])('does not overtake its refused batch: %s from %i', async (name, first, refusal) => {
+    bench.logs.level = 1
+    expect(await send(name, first)).toBe(refusal)
+    bench.logs.level = 0
+    bench.topic('late', 1)
+    expect(await send(name, first + 1)).toBe(ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER)
+    expect([await send(name, first), await send(name, first + 1)]).toEqual([0, 0])
+  })
+})

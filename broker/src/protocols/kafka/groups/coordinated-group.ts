@@ -172,10 +172,8 @@ export class CoordinatedGroup {
     offsets: readonly Omit<CommittedOffset, 'committedAtMs'>[],
   ): Promise<ChangeOutcome> {
     const committedAtMs = this.#options.clock.wallMs()
-    const begun = this.#isStored
-      ? 'committed'
-      : await this.#change({ state: this.#stateOf(this.#group.stored) })
-    if (begun !== 'committed') return begun
+    // Both are staged at once: the transaction could end during a wait, and would leave its offsets behind.
+    if (!this.#isStored) void this.#change({ state: this.#stateOf(this.#group.stored) })
     const commit = offsets.map((one) => ({ ...one, committedAtMs }))
     this.#lastCommit = this.#home.commitWith(transaction, commit)
     return this.#lastCommit

@@ -191,3 +191,18 @@ test.each([
   group.mockRestore()
   expect(answer.topics[0]?.partitions[0]?.errorCode).toBe(ERROR[told])
 })
+
+test('an abort leaves no offsets pending in a group that was not stored yet', async () => {
+  const transactionalId = 'shop'
+  const begin = { transactionalId, transactionTimeoutMs: 60_000, producerId: -1, producerEpoch: -1 }
+  const { producerId, producerEpoch } = await writer.ask(INIT_PRODUCER_ID, 4, begin)
+  const who = { transactionalId, producerId, producerEpoch, ...NO_MEMBER }
+  await writer.ask(ADD_OFFSETS_TO_TXN, 3, who)
+  const commits = vi.spyOn(bench.logs.storage, 'commit')
+  await writer.ask(TXN_OFFSET_COMMIT, 3, { ...who, topics: topicsWith(0, 5) })
+  // A marker from another shard could come between two commits.
+  expect(commits).toHaveBeenCalledTimes(1)
+  await writer.ask(END_TXN, 3, { ...who, committed: false })
+  await bench.logs.clock.advance(SLOW_MS)
+  expect(await stable()).toEqual([-1, -1])
+})

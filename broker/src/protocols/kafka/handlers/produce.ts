@@ -21,6 +21,17 @@ type Response = ResponseOf<typeof PRODUCE>
 type Partition = Response['topics'][number]['partitions'][number]
 type Batches = Request['topics'][number]['partitions'][number]
 
+/** Producers send the same batch again after these. */
+const RETRIED: ReadonlySet<number> = new Set([
+  ERROR.NOT_LEADER_OR_FOLLOWER,
+  ERROR.KAFKA_STORAGE_ERROR,
+  ERROR.UNKNOWN_TOPIC_ID,
+  ERROR.UNKNOWN_TOPIC_OR_PARTITION,
+  ERROR.NOT_ENOUGH_REPLICAS,
+  ERROR.CONCURRENT_TRANSACTIONS,
+])
+const TOPIC_CHARACTERS_MAX = 249
+
 /** A producer that wants no answers learns of a refusal by the end of its connection. */
 export class UnansweredError extends Error {
   override readonly name = 'UnansweredError'
@@ -35,7 +46,13 @@ export async function produce(call: Call, request: Request): Promise<Response | 
     request.topics.map(async ({ name, topicId, partitions }) => {
       const topic = topicOf(services, { name, topicId })
       const to = { request, looks, topic, name: topic?.name ?? name }
-      const appended = partitions.map((one) => append(call, { ...to, one }))
+      const appended = partitions.map(async (one) => {
+        const key = `${one.index}/${name || topicId}`
+        const answer = await append(call, { ...to, one, key })
+        const isRetried = RETRIED.has(answer.errorCode) && name.length <= TOPIC_CHARACTERS_MAX
+        if (isRetried && one.records !== null) call.gaps.refused(key, one.records)
+        return answer
+      })
       return { name, topicId, partitions: await Promise.all(appended) }
     }),
   )
@@ -60,10 +77,12 @@ interface Appending {
   /** Empty: named by an id that is of no topic. */
   readonly name: string
   readonly one: Batches
+  /** The partition as the client names it. */
+  readonly key: string
 }
 
 async function append(call: Call, appending: Appending): Promise<Partition> {
-  const { request, looks, topic, name, one } = appending
+  const { request, looks, topic, name, one, key } = appending
   const { services, header } = call
   if (header.version < 3) return refused(one, ERROR.UNSUPPORTED_VERSION)
   if (request.acks < -1 || request.acks > 1) return refused(one, ERROR.INVALID_REQUIRED_ACKS)
@@ -87,6 +106,8 @@ async function append(call: Call, appending: Appending): Promise<Partition> {
     return { ...refused(one, ERROR.NOT_LEADER_OR_FOLLOWER), currentLeader }
   }
   if (served === undefined) return elsewhere()
+  if (!call.gaps.admits(key, one.records, served.producers))
+    return refused(one, APPEND_FAULT['out-of-order'])
   const verify = transactionalId === null ? undefined : verifier(call, transactionalId, place)
   const bytes = one.records.byteLength
   services.tracing?.active?.received(one.records, name, header.clientId ?? '')
