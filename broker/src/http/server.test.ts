@@ -375,6 +375,8 @@ describe('the console', () => {
       const refused = await send('POST', 'messages', { body: { address, payload: '' } })
       expect(refused.statusCode, address).toBe(400)
     }
+    const half = { address: 'a\ud800', payload: 'x', retain: true }
+    expect((await send('POST', 'messages', { body: half })).statusCode).toBe(400)
     expect(published.length).toBe(2)
     expect(recorded).toEqual([
       'anonymous publish message a/b',

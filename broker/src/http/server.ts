@@ -5,6 +5,7 @@
 import type { Server } from 'node:https'
 import swagger from '@fastify/swagger'
 import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from 'fastify'
+import { hasLoneSurrogate } from '../core/well-formed.ts'
 import {
   type Certificates,
   loadCertificates,
@@ -16,7 +17,7 @@ import { EventStreams } from './event-stream.ts'
 import { type Authenticate, admit, type Gate, remember } from './gate.ts'
 import { OverviewFeed } from './overview-feed.ts'
 import type { ClusterPort, ConsolePort, Readiness } from './ports.ts'
-import { PROBLEM_TYPE, type Problem, problem, problemOf } from './problem.ts'
+import { PROBLEM_TYPE, type Problem, ProblemError, problem, problemOf } from './problem.ts'
 import { SCHEMAS } from './schemas.ts'
 import { SignIns } from './sign-ins.ts'
 import { SiteRoutes } from './site-routes.ts'
@@ -94,6 +95,10 @@ export async function createApp(options: HttpServerOptions): Promise<FastifyInst
     },
   }) as FastifyInstance
   app.addHook('onClose', async () => certificates?.stop())
+  app.addHook('preHandler', async ({ body }) => {
+    if (hasLoneSurrogate(body))
+      throw new ProblemError('bad-request', 'the body has half of a surrogate pair')
+  })
   app.setErrorHandler((error, request, reply) => {
     const found = problemOf(error)
     if (found.status === 500) {

@@ -576,3 +576,6 @@ function isOf(
 ): boolean {
   return one.groupId === other.groupId && one.resets === other.resets
 }
+
+/** The names of groups that pop begin so, and no others may. Stored data is found by it. */
+export const POP_GROUPS = 'rocketmq/'

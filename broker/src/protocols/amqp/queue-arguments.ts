@@ -207,7 +207,10 @@ export function checkArguments(
     if (reason !== undefined) throw invalid(name, reason, where)
   }
   for (const name of given.keys()) {
-    if (QUEUE_ARGUMENTS[name]?.types.includes(type) === false) {
+    if (
+      Object.hasOwn(QUEUE_ARGUMENTS, name) &&
+      QUEUE_ARGUMENTS[name]?.types.includes(type) === false
+    ) {
       const queue = named('queue', where.name, where.virtualHost)
       throw preconditionFailed(`invalid arg '${name}' for ${queue} of queue type ${MODULES[type]}`)
     }

@@ -268,3 +268,41 @@ describe('a flow', () => {
     expect(client.take('flow')).toMatchObject([{ deliveryCount: 5, linkCredit: 0, drain: true }])
   })
 })
+
+describe('subscriptions of similar names stay apart', () => {
+  const subscribing = (linkName: string, topic: string, more: object = {}) =>
+    ({
+      ...RECEIVER,
+      linkName,
+      source: {
+        name: 'source',
+        address: text(topic),
+        durable: 2,
+        capabilities: ['topic'],
+        ...more,
+      },
+    }) as const
+
+  test('unshared ones that differ after a bar', async () => {
+    await client.ask(subscribing('o|eu', 'eu'), 'attach')
+    await client.ask({ ...DETACH, closed: false }, 'detach')
+    await client.ask(subscribing('o|us', 'us'), 'attach')
+    for (const name of ['test.o|eu', 'test.o|us'])
+      expect(bench.broker.queues.get(name)).toBeDefined()
+  })
+
+  test('a durable one that ends like a volatile one', async () => {
+    const capabilities = ['topic', 'shared']
+    await client.ask(subscribing('s:shared-volatile', 't', { capabilities }), 'attach')
+    const volatile = { ...subscribing('s', 't', { capabilities, durable: 0 }), handle: 2 }
+    expect((await client.ask(volatile, 'detach')).error?.description).toMatch(/is durable/)
+  })
+
+  test('those of two clients that attach at once', async () => {
+    const [one, other] = [await bench.client('a.b'), await bench.client('a')]
+    one.send(subscribing('c', 'first'))
+    other.send(subscribing('b.c', 'second'))
+    await settle()
+    expect(other.take('detach')[0]?.error?.description).toMatch(/another client's/)
+  })
+})

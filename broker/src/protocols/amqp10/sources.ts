@@ -132,16 +132,22 @@ interface Kept {
   readonly user: string
 }
 
-/** The name of a subscription is that of its link, before a `|` by which clients tell its links apart. */
+/** The name of a subscription is that of its link; if it is shared, up to a `|` by which clients tell its links apart. */
 function subscriptionNameOf(
-  { containerId }: Endpoint,
+  { containerId, services: { queues }, tenant }: Endpoint,
   linkName: string,
   how: { readonly isShared: boolean; readonly isGlobal: boolean; readonly isDurable: boolean },
 ): string {
   const [name = ''] = linkName.split('|')
   const owned = how.isGlobal ? name : `${containerId}.${name}`
   if (!how.isDurable) return `${owned}:shared-volatile${how.isGlobal ? GLOBAL : ''}`
-  return how.isGlobal ? `${owned}${GLOBAL}` : owned
+  if (how.isGlobal) return `${owned}${GLOBAL}`
+  if (how.isShared) return owned
+  const whole = `${containerId}.${linkName}`
+  // Brokers before cut every name, and did not note the link.
+  const cut = queues.get(owned, tenant)?.dialects[PROTOCOL]
+  const isCut = cut !== undefined && (cut['link'] ?? linkName) === linkName
+  return isCut && queues.get(whole, tenant) === undefined ? owned : whole
 }
 
 function maySubscribe(endpoint: Endpoint, exchange: string, routingKey: string): boolean {
@@ -196,6 +202,7 @@ async function subscription(endpoint: Endpoint, wanted: Wanted): Promise<Resolve
     kept,
     isShared,
     client,
+    link: attach.linkName ?? '',
     lifetime: isDurable ? undefined : lifetime,
   })
   return { ...what, queue, ends: isDurable ? 'when-closed' : 'never' }
@@ -233,24 +240,28 @@ async function keep(
     readonly isShared: boolean
     /** Empty: it is shared without a client id. */
     readonly client: string
+    readonly link: string
     readonly lifetime: QueueLifetime | undefined
   },
 ): Promise<void> {
   const { queue, kept, lifetime } = given
   const sharing = given.isShared ? 'shared' : 'unshared'
-  const { client } = given
+  const { client, link } = given
   const { queues } = endpoint.services
+  const check = (known: KnownQueue): void => {
+    checkOwner(endpoint, known)
+    const refusal = (what: string) =>
+      new Amqp10Error('amqp:not-allowed', `the subscription '${queue}' is ${what}`)
+    if (!isOf(client, known)) throw refusal("another client's")
+    // Brokers before did not note it. [Jakarta Messaging 3.1 sections 8.3.3 and 8.3.4]
+    const was = known.dialects[PROTOCOL]?.['sharing'] ?? sharing
+    if (was !== sharing) throw refusal(was)
+    // A durable name may end like those that are not.
+    if (!known.lifetime !== !lifetime) throw refusal(lifetime ? 'durable' : 'not durable')
+  }
   const before = queues.get(queue, endpoint.tenant)
   if (before !== undefined) {
-    checkOwner(endpoint, before)
-    if (!isOf(client, before)) {
-      throw new Amqp10Error('amqp:not-allowed', `the subscription '${queue}' is another client's`)
-    }
-    // Brokers before did not note it. [Jakarta Messaging 3.1 sections 8.3.3 and 8.3.4]
-    const was = before.dialects[PROTOCOL]?.['sharing'] ?? sharing
-    if (was !== sharing) {
-      throw new Amqp10Error('amqp:not-allowed', `the subscription '${queue}' is ${was}`)
-    }
+    check(before)
     if (isSame(before, kept)) {
       // Its maker may have died before it was bound.
       await bind(endpoint, queue, kept)
@@ -258,10 +269,17 @@ async function keep(
     }
     await retire(endpoint, queue)
   }
-  const dialects = { [PROTOCOL]: { ...kept, sharing, client } }
+  const dialects = { [PROTOCOL]: { ...kept, sharing, client, ...(!given.isShared && { link }) } }
   const usual = lifetime === undefined ? await keptPolicy(endpoint) : JMS_POLICY
   const policy = { ...usual, selector: kept.selector === '' ? undefined : kept.selector }
-  await makeQueue(endpoint, queue, { policy, dialects, ...(lifetime && { lifetime }) })
+  const made = await makeQueue(endpoint, queue, { policy, dialects, ...(lifetime && { lifetime }) })
+  // Another link may have made it meanwhile.
+  check(made)
+  if (!isSame(made, kept))
+    throw new Amqp10Error(
+      'amqp:resource-locked',
+      `the subscription '${queue}' has active consumers`,
+    )
   await bind(endpoint, queue, kept)
 }
 
@@ -273,7 +291,8 @@ function checkOwner(endpoint: Endpoint, { name, dialects }: KnownQueue): void {
   if (exchange === undefined || key === undefined) {
     throw new Amqp10Error('amqp:not-allowed', `queue '${name}' is no subscription`)
   }
-  const isOwn = endpoint.access === undefined || user === endpoint.user || name.endsWith(GLOBAL)
+  const isGlobal = name.endsWith(GLOBAL) && !dialects[PROTOCOL]?.['client']
+  const isOwn = endpoint.access === undefined || user === endpoint.user || isGlobal
   if (isOwn && maySubscribe(endpoint, exchange, key)) return
   throw refused(endpoint, 'read', `subscription '${name}'`)
 }

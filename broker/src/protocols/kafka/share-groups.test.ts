@@ -385,3 +385,12 @@ describe('operators', () => {
     expect((await fetch('a', 0)).acquired).toMatchObject([{ firstOffset: 0, deliveryCount: 1 }])
   })
 })
+
+test("a share group cannot have the name under which RocketMQ's groups pop", async () => {
+  const member = { groupId: 'rocketmq/g', memberId: 'a', memberEpoch: 0, rackId: null }
+  const answer = await client.ask(SHARE_GROUP_HEARTBEAT, 1, {
+    ...member,
+    subscribedTopicNames: ['orders'],
+  })
+  expect(answer.errorCode).toBe(ERROR.INVALID_GROUP_ID)
+})

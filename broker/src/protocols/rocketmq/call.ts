@@ -14,6 +14,7 @@ import type { Filters } from './filters.ts'
 import type { KnownGroups } from './group-settings.ts'
 import { JSON_BYTES_MAX } from './limits.ts'
 import type { Members } from './members.ts'
+import { fitsKey } from './names.ts'
 import type { Asker, Pacer } from './pacer.ts'
 import type { Renewals } from './renewals.ts'
 import type { ShardCalls } from './shards/calls.ts'
@@ -112,9 +113,14 @@ export interface Call {
   readonly fail: (error: unknown) => void
 }
 
+const GROUP_FIELDS = ['consumerGroup', 'group', 'groupName']
+
 /** Throws RocketMqError invalidParameter, as do the others. */
 export function textField({ command: { fields } }: Pick<Call, 'command'>, name: string): string {
   const value = fields[name]
+  if (value !== undefined && GROUP_FIELDS.includes(name) && !fitsKey(value)) {
+    throw new RocketMqError('invalidParameter', `the custom field <${name}> has illegal characters`)
+  }
   if (value !== undefined) return value
   throw new RocketMqError('invalidParameter', `the custom field <${name}> is null`)
 }

@@ -171,3 +171,31 @@ test("the last record of a Kafka producer's transaction is found by its id, and 
   }
   expect([await view(0), await view(1)]).toEqual([RESPONSE.success, RESPONSE.systemError])
 })
+
+test.each(['color', 'address', 'group', 'key', 'sequence'])(
+  'SQL92 finds the property %s',
+  async (name) => {
+    const properties = joinProperties([[name, 'v']])
+    await ask(
+      REQUEST.sendMessage,
+      { topic: 'orders', queueId: '0', properties },
+      Buffer.from('hit'),
+    )
+    await ask(REQUEST.sendMessage, { topic: 'orders', queueId: '0' }, Buffer.from('miss'))
+    const filter = { expressionType: 'SQL92', subscription: `${name} = 'v'`, sysFlag: '4' }
+    const fields = {
+      consumerGroup: 'r',
+      topic: 'orders',
+      queueId: '0',
+      queueOffset: '0',
+      ...filter,
+    }
+    const answer = await ask(REQUEST.pullMessage, fields)
+    expect(readStored(answer?.body ?? Buffer.alloc(0))).toHaveLength(1)
+  },
+)
+
+test("a group's name cannot reach into the keys of another", async () => {
+  const fields = { consumerGroup: 'v\0x', topic: 'orders', queueId: '0', commitOffset: '1' }
+  expect((await ask(REQUEST.updateConsumerOffset, fields))?.code).toBe(RESPONSE.invalidParameter)
+})

@@ -4,6 +4,7 @@ import type { Services } from './call.ts'
 import { RocketMqError } from './errors.ts'
 import { LITE_CHARACTERS_MAX, LITE_SUBSCRIPTIONS_MAX } from './limits.ts'
 import type { LiteChange } from './lite-subscriptions.ts'
+import { fitsKey } from './names.ts'
 import type { LitePopCalls } from './shards/lite-pops.ts'
 import { queueOfLite } from './topic-types.ts'
 
@@ -23,7 +24,7 @@ export const LITE_RULE = `a lite topic has 1 to ${LITE_CHARACTERS_MAX} character
 
 export function isLiteName(lite: string): boolean {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: names with them would be found by nobody
-  return lite.length <= LITE_CHARACTERS_MAX && /^[^\u0000-\u0020]+$/.test(lite)
+  return lite.length <= LITE_CHARACTERS_MAX && /^[^\u0000-\u0020]+$/.test(lite) && fitsKey(lite)
 }
 
 /** Throws RocketMqError invalidParameter. */

@@ -44,6 +44,11 @@ export function isName(name: string, charactersMax: number): boolean {
   return name.length <= charactersMax && NAME.test(name)
 }
 
+/** NUL parts the names in a key, and storage refuses half of a surrogate pair. */
+export function fitsKey(name: string): boolean {
+  return !/[\0\p{Surrogate}]/u.test(name)
+}
+
 /** The place of a message. `mark`: of its topic, 11 bits; who knows the name can check it. */
 export interface Position {
   readonly mark: number

@@ -2,6 +2,7 @@
 
 import { type Actor, actingAs } from '../../../core/ports/audit.ts'
 import { DEFAULT_TENANT } from '../../../core/tenants.ts'
+import { hasLoneSurrogate } from '../../../core/well-formed.ts'
 import type { Access } from '../../../security/access.ts'
 import type { AmqpError } from '../codec/amqp-error.ts'
 import { InnerClient } from './inner-client.ts'
@@ -114,7 +115,7 @@ export class Call {
     } catch {
       throw badRequest('not_json')
     }
-    if (!isObject(parsed)) throw badRequest('not_json')
+    if (!isObject(parsed) || hasLoneSurrogate(parsed)) throw badRequest('not_json')
     this.#json = parsed
     return parsed
   }

@@ -29,9 +29,9 @@ export function topicPermissionChange(
   { tenant, user }: { readonly tenant: string; readonly user: string },
   all: readonly JsonObject[],
 ): EntryChange {
-  const exchanges: Record<string, { write: string; read: string }> = {
-    ...exchangesOf(metadata.get(TOPIC_PERMISSION, tenant, user)),
-  }
+  const exchanges = new Map(
+    Object.entries(exchangesOf(metadata.get(TOPIC_PERMISSION, tenant, user))),
+  )
   for (const given of all) {
     const [write = '', read = ''] = ['write', 'read'].map((right) => {
       const pattern = given[right]
@@ -40,9 +40,14 @@ export function topicPermissionChange(
     })
     const { exchange } = given
     if (typeof exchange !== 'string') throw badRequest('exchange is no text')
-    exchanges[exchange] = { write, read }
+    exchanges.set(exchange, { write, read })
   }
-  return { kind: TOPIC_PERMISSION, tenant, name: user, value: { exchanges } }
+  return {
+    kind: TOPIC_PERMISSION,
+    tenant,
+    name: user,
+    value: { exchanges: Object.fromEntries(exchanges) },
+  }
 }
 
 function entriesIn(call: Call): readonly Entry[] {

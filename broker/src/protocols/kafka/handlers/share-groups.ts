@@ -1,4 +1,6 @@
 /** Share groups at their coordinator (KIP-932): members, and where partitions are read. */
+
+import { POP_GROUPS } from '../../../core/shares/share-partitions.ts'
 import type { Topic } from '../../../core/topics/topic-logs.ts'
 import { type Call, mayRead, maySee, operationsOn } from '../call.ts'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
@@ -32,7 +34,9 @@ const NO_ID = '0'.repeat(32)
 
 export async function shareGroupHeartbeat(call: Call, request: BeatRequest): Promise<BeatResponse> {
   const { groupId, memberId, memberEpoch, rackId, subscribedTopicNames: names } = request
-  const found = await groupAt(call, groupId)
+  const found = groupId.startsWith(POP_GROUPS)
+    ? ERROR.INVALID_GROUP_ID
+    : await groupAt(call, groupId)
   const group = typeof found === 'number' ? found : (found.beginShare() ?? ERROR.GROUP_ID_NOT_FOUND)
   const client = { clientId: call.header.clientId, clientHost: call.remote }
   const beat =
@@ -205,6 +209,7 @@ export async function alterShareOffsets(
       }),
     }
   })
+  if (groupId.startsWith(POP_GROUPS)) return refused(ERROR.INVALID_GROUP_ID)
   const group = offsets.size === 0 ? undefined : found.beginShare()
   const errorCode = (await group?.reset(offsets)) ?? ERROR.NONE
   if (errorCode !== ERROR.NONE) return refused(errorCode)

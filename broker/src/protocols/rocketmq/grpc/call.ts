@@ -5,6 +5,7 @@ import { Code, type Resource } from '@robust/proto/rocketmq'
 import type { Access } from '../../../security/access.ts'
 import type { Services } from '../call.ts'
 import type { Doors } from '../identity.ts'
+import { fitsKey } from '../names.ts'
 import { GrpcError } from './errors.ts'
 
 export interface GrpcCall {
@@ -84,7 +85,9 @@ function isSignatureOf(text: string, secret: string, signature: string): boolean
 /** Throws GrpcError. */
 export function nameOf(resource: Resource | undefined, code: Code): string {
   if (!resource?.name) throw new GrpcError(code, 'the name is missing')
-  return fullNameOf(resource)
+  const name = fullNameOf(resource)
+  if (!fitsKey(name)) throw new GrpcError(code, 'the name has illegal characters')
+  return name
 }
 
 export function fullNameOf(resource: Resource | undefined): string {

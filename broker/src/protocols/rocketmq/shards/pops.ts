@@ -10,6 +10,7 @@ import {
   type DeliveryLimits,
   type GivenUp,
   type Holder,
+  POP_GROUPS,
   recordsWithin,
   SHARES_KEPT_MAX,
   type SharePartition,
@@ -136,8 +137,6 @@ interface Collecting {
   readonly signal: AbortSignal | undefined
 }
 
-/** Groups of other protocols may have the same names. */
-const PREFIX = 'rocketmq/'
 const LOCK_MS = 60_000
 const OPENED_IN_TURN_MAX = 32
 /** They are all one group of that name: nothing begins anew but by a new topic. */
@@ -178,7 +177,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
       this.#retriesBefore = this.#retriesMax
       this.#retriesMax = new Map()
     }
-    this.#retriesMax.set(`${PREFIX}${group}`, retriesMax)
+    this.#retriesMax.set(`${POP_GROUPS}${group}`, retriesMax)
   }
 
   #retriesOf(group: string): number | undefined {
@@ -199,7 +198,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
 
   readonly unshare: Answering['unshare'] = async ({ group, topic: id, partition }) => {
     const topic = this.#options.topics.byId(id)
-    const place = topic && { topic, partition, group: `${PREFIX}${group}` }
+    const place = topic && { topic, partition, group: `${POP_GROUPS}${group}` }
     if (place === undefined || (await this.#shares.drop(place))) return {}
     throw new BrokerError('UNAVAILABLE', 'the queue has another owner')
   }
@@ -359,7 +358,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
 
   readonly progress: Answering['progress'] = async ({ group, topic: id, partition }) => {
     const topic = this.#options.topics.byId(id)
-    const place = topic && { topic, partition, group: `${PREFIX}${group}` }
+    const place = topic && { topic, partition, group: `${POP_GROUPS}${group}` }
     const found = place && (await this.#shares.progressOf(place, ORIGIN))
     return found ?? { start: -1, done: 0 }
   }
@@ -375,11 +374,12 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
     if (topic === undefined || served === undefined) return undefined
     const plain = plainGroupOf(group)
     // The first request at a new owner may be one that brings no settings along, and leases end by themselves from then on.
-    if (!this.#retriesMax.has(`${PREFIX}${plain}`)) {
-      const retriesMax = this.#retriesBefore.get(`${PREFIX}${plain}`) ?? (await retriesOf(plain))
+    if (!this.#retriesMax.has(`${POP_GROUPS}${plain}`)) {
+      const retriesMax =
+        this.#retriesBefore.get(`${POP_GROUPS}${plain}`) ?? (await retriesOf(plain))
       this.noteRetries({ group: plain, retriesMax })
     }
-    const place = { topic, partition, group: `${PREFIX}${group}` }
+    const place = { topic, partition, group: `${POP_GROUPS}${group}` }
     const share = await this.#shares.open(place, ORIGIN, async () => {
       if (isLiteGroup(group)) return 0
       const known = (await committed(group)).find(
@@ -401,7 +401,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
     for (const { first, last } of givenUp) {
       for await (const records of recordsWithin(served, { first, last })) {
         if (records.length === 0) continue
-        await this.#options.bury(plainGroupOf(group.slice(PREFIX.length)), topic.name, records)
+        await this.#options.bury(plainGroupOf(group.slice(POP_GROUPS.length)), topic.name, records)
       }
     }
   }
