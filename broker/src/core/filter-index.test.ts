@@ -40,14 +40,12 @@ describe('FilterIndex', () => {
     fc.assert(
       fc.property(
         // Steps draw from few filters, so that removes find something.
-        fc
-          .array(filter, { minLength: 1, maxLength: 20, size: 'max' })
-          .chain((filters) =>
-            fc.array(fc.tuple(fc.constantFrom(...filters), fc.nat(1), fc.boolean()), {
-              maxLength: 100,
-              size: 'max',
-            }),
-          ),
+        fc.array(filter, { minLength: 1, maxLength: 20, size: 'max' }).chain((filters) =>
+          fc.array(fc.tuple(fc.constantFrom(...filters), fc.nat(1), fc.boolean()), {
+            maxLength: 100,
+            size: 'max',
+          }),
+        ),
         fc.array(address, { minLength: 1, maxLength: 10 }),
         (steps, addresses) => {
           const index = new FilterIndex<string>((value) => value.split(' ')[1] ?? '')

@@ -15,7 +15,7 @@ type Values<T> = T | Map<string, T>
 class Node<T> {
   /** Any filter that has led through here. */
   readonly filter: string
-  /** Where the next level begins, in every filter below. */
+  /** The start of the next level, in every filter below. */
   readonly end: number
   /** By their first level, unless that is a wildcard. */
   children: Map<string, Node<T>> | undefined
@@ -195,7 +195,7 @@ function codeAt(text: string, at: number): number {
   return at < text.length ? text.charCodeAt(at) : SLASH
 }
 
-/** Where the address goes on after the node's levels: behind its end if nothing is left, -1 if they differ. */
+/** The place in the address after the node's levels: behind its end if nothing is left, -1 if they differ. */
 function follow<T>({ node: { filter, end }, from, at }: Step<T>, address: string): number {
   let i = from
   let j = at

@@ -165,6 +165,11 @@ export class ShardWriter {
     return this.#ends.get(log) ?? 0
   }
 
+  /** Offset before which the log is cut. After a crash on full storage that may be beyond what its stored state says. */
+  startOf(log: string): number {
+    return this.#starts.get(log) ?? 0
+  }
+
   /** Every log of the shard that is not given up, what is staged included. */
   logNames(): string[] {
     return [...this.#ends.keys()].filter((log) => !this.sweeper.isDropped(log))

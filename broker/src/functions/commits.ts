@@ -191,7 +191,7 @@ export class Commits {
     let asked: Promise<unknown> = Promise.resolve()
     const renew = (): void => {
       // None waits for the one before: a lease is longer at once, but the answer waits for storage too.
-      asked = Promise.allSettled(queues.map((each) => ask(each.queue, keeping(each))))
+      asked = Promise.allSettled([asked, ...queues.map((each) => ask(each.queue, keeping(each)))])
       timer = clock.after(KEPT_MS / 3, renew)
     }
     let timer = clock.after(KEPT_MS / 3, renew)

@@ -19,7 +19,7 @@ export interface SeenMessage {
 /** Moves between queues are told apart for this long: a move whose outcome is unknown is repeated before. */
 export const MOVES_REMEMBERED_MS = 600_000
 
-/** After an outage of any length, other shards have so long to open and to repeat their moves. */
+/** When a queue is loaded after a power cut of any length, other shards have so long to open and to repeat their moves. */
 const GRACE_MS = 60_000
 
 type Policy = Pick<QueuePolicy, 'deduplicationMs' | 'deduplicationBy' | 'deduplicationScope'>
@@ -94,11 +94,13 @@ export class Deduplication {
     const at = rest.indexOf('/')
     const seen = JSON.parse(Buffer.from(value).toString()) as SeenMessage
     const id = rest.slice(at + 1)
+    // A renewed move has two keys, and belongs in the place of the later one.
+    this.#seenOf(id).delete(id)
     this.#seenOf(id).set(id, { ...seen, untilMs: Number(rest.slice(0, at)) })
     if (this.#moved.size > 0) this.#forgetsFromMs = nowMs + GRACE_MS
   }
 
-  find(id: string, nowMs: number): SeenMessage | undefined {
+  find(id: string, nowMs: number): (SeenMessage & { readonly untilMs: number }) | undefined {
     const all = this.#seenOf(id)
     const seen = all.get(id)
     const isKept = all === this.#moved && nowMs < this.#forgetsFromMs

@@ -179,7 +179,30 @@ export class QueueStore {
     await this.delay.load(state.delayed)
     this.expiring.resume(state.expiring, this.#lanes)
     this.#resume()
+    const wasCutAhead = this.#lanes.some(({ log, next }) => writer.startOf(log) > next)
+    if (wasCutAhead && this.policy.bytesMax !== undefined) await this.#recount()
     return true
+  }
+
+  /** Full storage let messages go that the stored sizes still count, and others would be dropped for them. The limit bounds the reading. */
+  async #recount(): Promise<void> {
+    this.#bytes = 0
+    this.#bodyBytes = 0
+    for (const lane of this.#lanes) {
+      for (const { bytes, bodyBytes } of lane.entries.values()) {
+        this.#bytes += bytes
+        this.#bodyBytes += bodyBytes
+      }
+      for (let at = lane.next; at < lane.end; ) {
+        const { records, end } = await lane.span(at)
+        for (const record of records) {
+          if (lane.gone.has(record.offset) || lane.entries.has(record.offset)) continue
+          this.#bytes += recordBytes(record)
+          this.#bodyBytes += bodyBytesOf(record)
+        }
+        at = end
+      }
+    }
   }
 
   /** Every key with the prefix. Rejects with a StorageError. */

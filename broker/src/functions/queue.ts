@@ -524,7 +524,12 @@ export class Queue {
     const isKnown = key !== undefined && key.isFirst !== true
     const before = isKnown ? store.deduplication.find(key.id, nowMs) : undefined
     if (before !== undefined && (before.sentAt === undefined || before.sentAt === key?.sentAt)) {
-      const { sentAt: _, ...first } = before
+      const { untilMs, ...seen } = before
+      // A dead letter is repeated for as long as another of its queues is full.
+      if (key !== undefined && headerOf(record, HEADER.movedFrom) && untilMs < nowMs + key.ms / 2) {
+        store.write(store.deduplication.remember(key.id, seen, nowMs + key.ms))
+      }
+      const { sentAt: _, ...first } = seen
       return { kind: 'duplicate', ...first }
     }
     const bytes = bodyBytesOf(record)

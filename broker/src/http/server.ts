@@ -5,12 +5,12 @@
 import type { Server } from 'node:https'
 import swagger from '@fastify/swagger'
 import { type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from 'fastify'
-import { hasLoneSurrogate } from '../core/well-formed.ts'
 import {
   type Certificates,
   loadCertificates,
   type TlsOptions,
 } from '../security/tls-certificates.ts'
+import { hasLoneSurrogate } from '../security/well-formed.ts'
 import { registerApi } from './api.ts'
 import { registerConsole, registerSignIn, visitorFrom } from './console-api.ts'
 import { EventStreams } from './event-stream.ts'

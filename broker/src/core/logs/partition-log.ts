@@ -513,7 +513,12 @@ export class PartitionLog {
     const outcome = await new Promise<CommitOutcome>((done) => {
       if (verdict === 'new') {
         // The next owner would show aborted records if it found the marker without their note.
-        writer.batch(() => this.#stage(encodeMarker(marker, clock.wallMs()), [done], []))
+        writer.batch(() => {
+          this.#stage(encodeMarker(marker, clock.wallMs()), [done], [])
+          // Else full storage could free nothing behind the last checkpoint.
+          const isOver = this.producers.firstOpenOffset === undefined
+          if (isOver && this.#openCheckpoint !== undefined) this.#checkpoint()
+        })
       } else writer.onCommit(done)
     })
     return verdict !== 'fenced' && outcome === 'committed'

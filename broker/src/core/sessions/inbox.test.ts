@@ -3,12 +3,13 @@ import { expect, test } from 'vitest'
 import { messageTo } from '../../testing/core-cluster.ts'
 import { VirtualClock } from '../../testing/virtual-clock.ts'
 import { ShardWriter } from '../shard-writer.ts'
+import { encodeJson } from '../stored.ts'
+import { inboxLog } from './session-keys.ts'
 import { SessionQueue } from './session-queue.ts'
 
-test('Inbox#loseAll leaves little that goes at once with the session, however much there was', async () => {
-  const messages = 5_000
-  const [storage, clock] = [createMemoryStorage(), new VirtualClock()]
-  const owner = { shard: 1, epoch: 1, owner: 'b1/x' }
+async function opened(storage = createMemoryStorage(), epoch = 1) {
+  const clock = new VirtualClock()
+  const owner = { shard: 1, epoch, owner: 'b1/x' }
   const writer = new ShardWriter({ ...owner, storage, clock, onLost: () => undefined })
   await writer.open()
   writer.sweeper.start()
@@ -27,6 +28,12 @@ test('Inbox#loseAll leaves little that goes at once with the session, however mu
     },
     onError: (error) => expect.fail(error.message),
   })
+  return { storage, writer, inbox, lost }
+}
+
+test('Inbox#loseAll leaves little that goes at once with the session, however much there was', async () => {
+  const messages = 5_000
+  const { storage, writer, inbox, lost } = await opened()
   for (let at = 0; at < messages; at++) {
     void inbox.append(messageTo(`m/${at}`, 'x'), [])
     if (at % 10 === 0) await writer.drained()
@@ -39,3 +46,20 @@ test('Inbox#loseAll leaves little that goes at once with the session, however mu
   await writer.drained()
   expect(await storage.logs(1)).toEqual([])
 })
+
+test.each([undefined, { acknowledged: 0, done: [1], released: [2], sent: 3 }])(
+  'Inbox goes on behind a cut that full storage made ahead of the cursor %j',
+  async (cursor) => {
+    const before = await opened()
+    for (let at = 0; at < 5; at++) {
+      void before.inbox.append(messageTo('m', 'x'), [])
+      await before.writer.drained()
+    }
+    before.writer.cut(inboxLog('s'), 3)
+    await before.writer.drained()
+    const { inbox } = await opened(before.storage, 2)
+    if (cursor !== undefined) inbox.restore(encodeJson(cursor))
+    inbox.acknowledge([3, 4])
+    expect([inbox.depth, inbox.released()]).toEqual([0, []])
+  },
+)

@@ -100,6 +100,8 @@ export class SessionQueue {
     this.#options = options
     this.#log = inboxLog(options.session)
     this.#committed = options.writer.endOf(this.#log)
+    // Full storage lets acknowledged messages go before the cursor says so.
+    this.#acknowledged = options.writer.startOf(this.#log)
   }
 
   /** Records that are not acknowledged. */
@@ -109,13 +111,15 @@ export class SessionQueue {
 
   restore(value: Uint8Array): void {
     const cursor = decodeJson<StoredCursor>(value)
-    this.#acknowledged = cursor.acknowledged
+    const isLeft = (offset: number): boolean => offset >= this.#acknowledged
+    this.#acknowledged = Math.max(this.#acknowledged, cursor.acknowledged)
     this.#trimmed = Math.max(0, cursor.acknowledged - TOKENS_REMEMBERED_MAX)
-    this.#next = cursor.acknowledged
     this.#sent = cursor.sent
-    for (const offset of cursor.done) this.#done.add(offset)
-    for (const offset of cursor.released) this.#released.add(offset)
-    for (const offset of cursor.expired ?? []) this.#expired.add(offset)
+    for (const offset of cursor.done.filter(isLeft)) this.#done.add(offset)
+    for (const offset of cursor.released.filter(isLeft)) this.#released.add(offset)
+    for (const offset of cursor.expired?.filter(isLeft) ?? []) this.#expired.add(offset)
+    this.#passDone()
+    this.#next = this.#acknowledged
   }
 
   /**

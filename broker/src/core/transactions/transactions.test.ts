@@ -403,23 +403,31 @@ test('join asks no coordinator about an epoch that none has given', async () => 
   expect(outcome).toEqual({ fault: 'unknown-producer' })
 })
 
-test('full storage frees what it can, but no marker that the next owner needs', async () => {
-  const producer = await init()
-  await write(producer, 'v')
-  const log = await served(0)
-  log.closeSegment()
-  await end(producer, true)
-  await settle()
-  const real = cluster.storage.commit.bind(cluster.storage)
-  const full = vi.spyOn(cluster.storage, 'commit').mockImplementation(async (request) => {
-    if (request.operations.every(({ kind }) => kind === 'trim')) return real(request)
-    throw new StorageError('FULL', 'there is no room')
-  })
-  log.deleteBefore(2)
-  await cluster.clock.advance(1_000)
-  await cluster.kill('b')
-  full.mockRestore()
-  await cluster.own(shardOfPartition(0), 'c')
-  const { producers, startOffset } = await served(0)
-  expect([producers.firstOpenOffset, startOffset]).toEqual([undefined, 1])
-})
+test.each([
+  [false, 3],
+  [true, 2],
+])(
+  'full storage frees no marker that the next owner needs; another transaction goes on: %s',
+  async (transactional, freedTo) => {
+    const producer = await init()
+    await write(producer, 'v')
+    const log = await served(0)
+    const other = { producerId: 999, producerEpoch: 0, baseSequence: 0, transactional }
+    log.appendBatch(batchOf(['k=w'], other), () => undefined)
+    log.closeSegment()
+    await end(producer, true)
+    await settle()
+    const real = cluster.storage.commit.bind(cluster.storage)
+    const full = vi.spyOn(cluster.storage, 'commit').mockImplementation(async (request) => {
+      if (request.operations.every(({ kind }) => kind === 'trim')) return real(request)
+      throw new StorageError('FULL', 'there is no room')
+    })
+    log.deleteBefore(3)
+    await cluster.clock.advance(1_000)
+    await cluster.kill('b')
+    full.mockRestore()
+    await cluster.own(shardOfPartition(0), 'c')
+    const { producers, startOffset } = await served(0)
+    expect([producers.hasOpen(producer.producerId), startOffset]).toEqual([false, freedTo])
+  },
+)

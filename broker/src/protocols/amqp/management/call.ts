@@ -2,8 +2,8 @@
 
 import { type Actor, actingAs } from '../../../core/ports/audit.ts'
 import { DEFAULT_TENANT } from '../../../core/tenants.ts'
-import { hasLoneSurrogate } from '../../../core/well-formed.ts'
 import type { Access } from '../../../security/access.ts'
+import { hasLoneSurrogate } from '../../../security/well-formed.ts'
 import type { AmqpError } from '../codec/amqp-error.ts'
 import { InnerClient } from './inner-client.ts'
 import { isObject, type JsonObject } from './json-values.ts'

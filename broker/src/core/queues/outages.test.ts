@@ -1,0 +1,77 @@
+// Queues while storage, or another queue, has no room for a long time.
+import { createMemoryStorage, StorageError } from '@robust/storage-adapters'
+import { beforeEach, expect, test, vi } from 'vitest'
+import { ConsumerProbe } from '../../testing/consumer-probe.ts'
+import { CoreCluster, type CoreNode } from '../../testing/core-cluster.ts'
+
+let cluster: CoreCluster
+let node: CoreNode
+
+async function own(name: string): Promise<void> {
+  node = cluster.join(name)
+  await cluster.ownAll(() => name)
+}
+
+beforeEach(async () => {
+  cluster = new CoreCluster(createMemoryStorage(), 1)
+  await own('a')
+})
+
+function send(queue: string, length: number) {
+  const record = { timestamp: 1, key: null, value: Buffer.alloc(10), headers: [] }
+  return node.queues.client.ask(queue, {
+    kind: 'send',
+    records: Array.from({ length }, () => record),
+  })
+}
+
+async function take(queue: string, credit: number): Promise<ConsumerProbe> {
+  const probe = await ConsumerProbe.open(node, { queue, credit })
+  await cluster.clock.advance(1_000)
+  return probe
+}
+
+function settleAll({ messages }: ConsumerProbe, kind: 'acknowledge' | 'reject'): void {
+  const settlements = messages.map(({ receipt }) => ({ receipt, action: { kind } }))
+  node.queues.client.ask('q', { kind: 'settle', settlements }).catch(() => undefined)
+}
+
+test('a limit of bytes drops nothing for messages that full storage let go before a crash', async () => {
+  await node.queues.client.create('q', { policy: { bytesMax: 4_000, overflow: 'drop-head' } })
+  for (let batch = 0; batch < 40; batch++) await send('q', 10)
+  const taken = await take('q', 300)
+  const real = cluster.storage.commit.bind(cluster.storage)
+  const full = vi.spyOn(cluster.storage, 'commit').mockImplementation(async (request) => {
+    if (request.operations.every(({ kind }) => kind === 'trim')) return real(request)
+    throw new StorageError('FULL', 'there is no room')
+  })
+  settleAll(taken, 'acknowledge')
+  await cluster.clock.advance(2_000)
+  await cluster.kill('a')
+  full.mockRestore()
+  await own('b')
+  await send('q', 200)
+  await cluster.clock.advance(3_000)
+  expect((await take('q', 1_000)).messages).toHaveLength(300)
+})
+
+test('a dead letter reaches a queue once, however long another one is full', async () => {
+  const { queues, exchanges } = node
+  await queues.client.create('q', { policy: { deadLetterExchange: 'amq.fanout' } })
+  await queues.client.create('free', {})
+  await queues.client.create('full', { policy: { lengthMax: 1, overflow: 'reject' } })
+  for (const name of ['free', 'full']) {
+    void exchanges.bind({
+      source: 'amq.fanout',
+      destination: { kind: 'queue', name },
+      routingKey: '',
+      arguments: {},
+    })
+  }
+  await cluster.clock.advance(1_000)
+  await send('full', 1)
+  await send('q', 1)
+  settleAll(await take('q', 1), 'reject')
+  for (let step = 0; step < 130; step++) await cluster.clock.advance(10_000)
+  expect((await take('free', 9)).messages).toHaveLength(1)
+})
