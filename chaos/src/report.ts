@@ -27,7 +27,7 @@ export interface Report {
   readonly text: string
   readonly seed: number
   readonly durationMs: number
-  /** Of each workload. */
+  /** Each workload had so many. */
   readonly clients: number
   readonly startedAt: string
   readonly storage: string

@@ -81,6 +81,28 @@ export async function kafkaSettingsOf(
   return isItsOwn ? JSON.parse(first.value) : {}
 }
 
+/** Throws BAD_VALUE if the topic holds the messages of an AMQP stream. */
+export async function refuseStream(
+  addresses: readonly string[],
+  name: string,
+  hint: string,
+): Promise<void> {
+  const request = {
+    kind: 'queue',
+    tenant: currentTenant(),
+    namePrefix: name,
+    pageSize: 1,
+    pageToken: '',
+  }
+  const {
+    resources: [queue],
+  } = await askLeader<placement.ListResourcesReply>(addresses, (client, call, done) =>
+    client.listResources(request, call.metadata, call.options, done),
+  )
+  if (queue?.name !== name || JSON.parse(queue.value).dialects?.policy?.stream === undefined) return
+  throw new CliError('BAD_VALUE', { message: `${name} is a stream`, hint, exit: exitCodes.badData })
+}
+
 export interface TopicChange {
   readonly name: string
   /** Value as it is to be stored. */

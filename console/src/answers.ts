@@ -193,7 +193,7 @@ export interface UserState {
   readonly name: string
   readonly tags: readonly string[]
   readonly tenant: string
-  /** Where it has permissions of AMQP, which are no rules. */
+  /** Virtual hosts in which it has permissions of AMQP, which are no rules. */
   readonly vhosts: readonly string[]
   readonly hasPassword: boolean
   readonly isDisabled: boolean

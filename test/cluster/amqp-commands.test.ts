@@ -1,4 +1,5 @@
 // `robust vhost`, `exchange`, `binding` and `policy`, as people type them.
+import { writeFileSync } from 'node:fs'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { startCluster, type TestCluster } from '../support/cluster.ts'
 
@@ -108,6 +109,27 @@ test('rabbitmqctl lists the parameters of one virtual host', async () => {
   await robust('rabbitmqctl set_parameter -p far federation-upstream old {"uri":"amqp://old"}')
   expect(await robust('rabbitmqctl list_parameters -s')).toBe('')
   expect(await robust('rabbitmqctl list_parameters -s -p far name')).toBe('old\n')
+})
+
+test('a repeated add_vhost keeps what the first one set', async () => {
+  await robust('rabbitmqctl add_vhost again --default-queue-type quorum --description ours')
+  await robust('rabbitmqctl add_vhost again')
+  expect(await json('vhost describe again')).toMatchObject({
+    default_queue_type: 'quorum',
+    description: 'ours',
+  })
+})
+
+test('a stream is neither grown nor deleted as a topic', async () => {
+  const file = `${cluster.home}/stream.json`
+  const queues = [{ name: 's', vhost: '/', durable: true, arguments: { 'x-queue-type': 'stream' } }]
+  writeFileSync(file, JSON.stringify({ queues }))
+  await robust(`rabbitmqctl import_definitions ${file}`)
+  for (const command of ['topic alter s --partitions 3', 'topic delete s']) {
+    expect((await cluster.robust(...command.split(' '))).stderr).toContain('s is a stream')
+  }
+  await robust('queue delete s')
+  expect(await json('topic list')).toEqual([])
 })
 
 test('a user takes its permissions along, so that the next of its name has none', async () => {

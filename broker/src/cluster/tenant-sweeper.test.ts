@@ -86,3 +86,17 @@ test('openTenant finds the usual tenant without an entry, and with one', async (
   expect(openTenant(metadata.resources, 'default')).toEqual({ tags: ['a'] })
   sweeper.stop()
 })
+
+test("TenantSweeper deletes the rights that the tenant's users have in other tenants", async () => {
+  const { clock, placement, join } = bench()
+  const one = join('b1')
+  void changeResources(one, [
+    put('tenant', '', 'shop', { isDeleted: true }),
+    put('user', '', 'ann', { tenant: 'shop' }),
+    put('tenant-permission', 'default', 'ann', {}),
+    put('tenant-permission', 'default', 'bob', {}),
+  ])
+  placement.own(0, 'b1')
+  await clock.advance(5_000)
+  expect([...one.metadata.resources.list('tenant-permission')]).toMatchObject([{ name: 'bob' }])
+})

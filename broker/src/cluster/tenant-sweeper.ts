@@ -3,7 +3,9 @@
  * users and all definitions; then the tenant itself. One broker does it at a time, and the next one goes on when that broker has
  * gone. Two at once do no harm.
  */
+
 import type { placement } from '@robust/proto'
+import { USER_KINDS, userOfResource } from '@robust/proto'
 import type { Timer } from '../core/ports/clock.ts'
 import type { KnownResource, Resources } from '../core/ports/resources.ts'
 import type { Queues } from '../core/queues/queues.ts'
@@ -124,7 +126,7 @@ export class TenantSweeper {
   }
 }
 
-/** Access keys come before their users, by whom they are found. */
+/** Access keys and rights elsewhere come before their users, by whom they are found. */
 function definitionsOf(resources: Resources, tenant: string): readonly KnownResource[] {
   const where = (kind: string, field: string, values: readonly string[]) =>
     [...resources.list(kind)].filter(({ value }) => values.includes(JSON.parse(value)[field]))
@@ -133,7 +135,11 @@ function definitionsOf(resources: Resources, tenant: string): readonly KnownReso
   return [
     ...KINDS.flatMap((kind) => [...resources.list(kind, tenant)]),
     ...where(TENANT_EXPORT, 'to', [tenant]),
-    ...where('access-key', 'user', names),
+    ...USER_KINDS.flatMap((kind) => [...resources.list(kind)]).filter(
+      (each) =>
+        each.tenant !== tenant &&
+        names.includes(userOfResource({ name: each.name, value: JSON.parse(each.value) })),
+    ),
     ...users,
   ]
 }

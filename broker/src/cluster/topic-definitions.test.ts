@@ -170,3 +170,12 @@ describe('PlacedTopics at a broker that lags', () => {
     expect(seen.questions).toBe(17)
   })
 })
+
+test('the topic of a stream gets no further partitions', async () => {
+  await placed.create({ name: 's', partitions: 1, config: {} }, TENANT)
+  const value = JSON.stringify({ config: {}, dialects: { policy: { stream: '{}' } } })
+  change([{ key: { kind: 'queue', tenant: TENANT, name: 's' }, value }])
+  await expect(placed.alter('s', TENANT, (now) => ({ ...now, partitions: 3 }))).rejects.toThrow(
+    'is a stream',
+  )
+})

@@ -76,12 +76,11 @@ export class PlacedTopics implements TopicDefinitions {
     const known = this.#known(name, tenant)
     if (known === undefined) return false
     const { resources } = this.#options.metadata
-    const queue = resources.get(QUEUE, tenant, name)
     // A stream is nothing without its topic.
-    const stream = queue && queueOf(queue)
+    const stream = this.#streamOf(name, tenant)
     const changes = [
       ...removalOfTopic(resources, known),
-      ...(stream?.stream === undefined ? [] : removalOfQueue(stream)),
+      ...(stream === undefined ? [] : removalOfQueue(stream)),
     ]
     return (await changeResources(this.#options, changes)) !== undefined
   }
@@ -96,6 +95,9 @@ export class PlacedTopics implements TopicDefinitions {
       const known = this.#known(name, tenant)
       if (known === undefined) throw new BrokerError('NOT_FOUND', `there is no topic ${name}`)
       const { partitions, config } = edit(this.#shapeOf(known))
+      if (partitions > this.#shapeOf(known).partitions && this.#streamOf(name, tenant)) {
+        throw new BrokerError('REFUSED', `${name} is a stream, whose consumers read one partition`)
+      }
       const { own, more } = parted(config)
       const edited = { ...JSON.parse(known.value), partitions, config: own }
       const refusal = refusalOfTopic(name, edited)
@@ -110,6 +112,12 @@ export class PlacedTopics implements TopicDefinitions {
 
   #known(name: string, tenant: string): KnownResource | undefined {
     return this.#options.metadata.resources.get(TOPIC, tenant, name)
+  }
+
+  #streamOf(name: string, tenant: string) {
+    const known = this.#options.metadata.resources.get(QUEUE, tenant, name)
+    const queue = known && queueOf(known)
+    return queue?.stream === undefined ? undefined : queue
   }
 
   #shapeOf(known: KnownResource): TopicShape {

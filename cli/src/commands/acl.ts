@@ -49,7 +49,7 @@ export async function aclAdd(
   const { user } = rule
   if (format === 'json') output.json({ id: name, ...rule })
   else output.print(`${name}  ${ruleText(rule)}`)
-  if (format !== 'json') output.print(await inForce(addressesOf(context, options), user))
+  if (format !== 'json') output.print(await inForce(addressesOf(context, options), user, tenant))
   return exitCodes.ok
 }
 
@@ -115,14 +115,20 @@ function isIn({ tenant }: { readonly tenant: string }, options: AclOptions): boo
 }
 
 /** Says whether a rule holds now: without users nobody is told from others. */
-async function inForce(addresses: readonly string[], user: string): Promise<string> {
+async function inForce(
+  addresses: readonly string[],
+  user: string,
+  tenant: string,
+): Promise<string> {
   const users = await listResources(addresses, 'user')
   const isForAll = user === '*' || user === 'anonymous'
   if (isForAll && users.length === 0) {
     return 'in force now; there are no users, so everybody may do what rules for * and anonymous allow, and nothing else'
   }
   const isKnown = isForAll || users.some(({ name }) => name === user)
-  return isKnown ? 'in force now' : `in force when there is a user ${user}: robust user create`
+  return isKnown
+    ? 'in force now'
+    : `in force when there is a user ${user} in the tenant ${tenant || DEFAULT_TENANT}: robust user create`
 }
 
 export async function aclList(

@@ -64,6 +64,7 @@ const VALUED: Readonly<Record<string, string>> = {
   '-P': 'pid',
   '--pid': 'pid',
   '--erlang-cookie': 'cookie',
+  '--unit': 'unit',
   '--format': 'format',
   '--formatter': 'formatter',
   '--priority': 'priority',
@@ -293,8 +294,15 @@ const CHANGES: Readonly<Record<string, Verb>> = {
   add_vhost: change(
     ['vhost'],
     (given) => `Adding vhost "${at(given, 0)}" ...`,
-    (ask, given) => {
-      const { description, tags, 'default-queue-type': type } = given.more
+    async (ask, given) => {
+      // Set-up scripts repeat it.
+      const all = (await ask('GET', ['vhosts'])) as readonly Shown[]
+      const known = all.find(({ name }) => name === at(given, 0)) ?? {}
+      const {
+        description = known['description'],
+        tags = known['tags'],
+        'default-queue-type': type = known['default_queue_type'],
+      } = given.more
       return ask('PUT', ['vhosts', at(given, 0)], { description, tags, default_queue_type: type })
     },
   ),
@@ -437,12 +445,15 @@ const CHANGES: Readonly<Record<string, Verb>> = {
     (given) => `Purging queue '${at(given, 0)}' in vhost '${given.vhost}' ...`,
     (ask, given) => ask('DELETE', ['queues', given.vhost, at(given, 0), 'contents']),
   ),
-  import_definitions: change(
-    ['file'],
-    (given) => `Importing definitions in JSON from a file at "${at(given, 0)}" ...`,
-    (ask, given) =>
-      ask('POST', ['definitions'], JSON.parse(readFileSync(at(given, 0), 'utf8')) as Shown),
-  ),
+  import_definitions: {
+    flags: ['--skip-if-unchanged'],
+    ...change(
+      ['file'],
+      (given) => `Importing definitions in JSON from a file at "${at(given, 0)}" ...`,
+      (ask, given) =>
+        ask('POST', ['definitions'], JSON.parse(readFileSync(at(given, 0), 'utf8')) as Shown),
+    ),
+  },
   export_definitions: {
     needs: ['file'],
     title: ({ words: [file] }) =>

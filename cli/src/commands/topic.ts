@@ -17,6 +17,7 @@ import {
   kafkaSettingsOf,
   listTopics,
   putTopic,
+  refuseStream,
   topicPartitions,
 } from '../topics-client.ts'
 import { existingTenant } from './tenant.ts'
@@ -62,6 +63,12 @@ export async function topicAlter(
     const message = `the topic has ${topic.partitions} partitions, and no topic loses any`
     throw new CliError('BAD_VALUE', { message, exit: exitCodes.badData })
   }
+  if (partitions > topic.partitions)
+    await refuseStream(
+      addresses,
+      name,
+      'a topic of its own: consumers of a stream read one partition',
+    )
   const more = partitions > topic.partitions ? await kafkaSettingsOf(addresses, topic) : {}
   if (more['message.type'] === 'LITE') {
     const message =
@@ -84,6 +91,7 @@ export async function topicDelete(
 ): Promise<number> {
   const addresses = addressesOf(context, options)
   const topic = await existingTopic(addresses, name)
+  await refuseStream(addresses, name, `robust queue delete ${name}`)
   await deleteTopic(addresses, topic, who())
   if (context.format === 'json') context.output.json({ name, deleted: true })
   else context.output.print(`topic ${name} is deleted; its records go within seconds`)

@@ -65,7 +65,7 @@ function Users({ mayChange, isOpen }: { readonly mayChange: boolean; readonly is
         columns={[
           { title: 'User', cell: ({ name }) => name },
           { title: 'May', cell: rightsOf },
-{ title: 'Tenant', cell: ({ tenant }) => tenant, isExtra: true },
+          { title: 'Tenant', cell: ({ tenant }) => tenant, isExtra: true },
           {
             title: 'State',
             cell: ({ isDisabled }) => (

@@ -295,7 +295,9 @@ describe('subscriptions of similar names stay apart', () => {
     const capabilities = ['topic', 'shared']
     await client.ask(subscribing('s:shared-volatile', 't', { capabilities }), 'attach')
     const volatile = { ...subscribing('s', 't', { capabilities, durable: 0 }), handle: 2 }
-    expect((await client.ask(volatile, 'detach')).error?.description).toMatch(/is durable/)
+    expect(await client.ask(volatile, 'detach')).toMatchObject({
+      error: { description: expect.stringMatching(/is durable/) },
+    })
   })
 
   test('those of two clients that attach at once', async () => {
@@ -303,6 +305,8 @@ describe('subscriptions of similar names stay apart', () => {
     one.send(subscribing('c', 'first'))
     other.send(subscribing('b.c', 'second'))
     await settle()
-    expect(other.take('detach')[0]?.error?.description).toMatch(/another client's/)
+    expect(other.take('detach')[0]).toMatchObject({
+      error: { description: expect.stringMatching(/another client's/) },
+    })
   })
 })

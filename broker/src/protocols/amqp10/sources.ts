@@ -136,7 +136,12 @@ interface Kept {
 function subscriptionNameOf(
   { containerId, services: { queues }, tenant }: Endpoint,
   linkName: string,
-  how: { readonly isShared: boolean; readonly isGlobal: boolean; readonly isDurable: boolean },
+  how: {
+    readonly isShared: boolean
+    readonly isGlobal: boolean
+    readonly isDurable: boolean
+    readonly isLookup?: true
+  },
 ): string {
   const [name = ''] = linkName.split('|')
   const owned = how.isGlobal ? name : `${containerId}.${name}`
@@ -146,7 +151,10 @@ function subscriptionNameOf(
   const whole = `${containerId}.${linkName}`
   // Brokers before cut every name, and did not note the link.
   const cut = queues.get(owned, tenant)?.dialects[PROTOCOL]
-  const isCut = cut !== undefined && (cut['link'] ?? linkName) === linkName
+  const isCut =
+    cut !== undefined &&
+    (how.isLookup || cut['sharing'] !== 'shared') &&
+    (cut['link'] ?? linkName) === linkName
   return isCut && queues.get(whole, tenant) === undefined ? owned : whole
 }
 
@@ -327,7 +335,7 @@ async function lookUp(
 ): Promise<ResolvedSource> {
   const isGlobal = desiredCapabilities.includes('global')
   const wantsShared = desiredCapabilities.includes('shared')
-  const how = { isShared: wantsShared, isGlobal, isDurable: true }
+  const how = { isShared: wantsShared, isGlobal, isDurable: true, isLookup: true } as const
   const queue = subscriptionNameOf(endpoint, linkName, how)
   const known = endpoint.services.queues.get(queue, endpoint.tenant)
   const { key, exchange = TOPICS, sharing } = known?.dialects[PROTOCOL] ?? {}

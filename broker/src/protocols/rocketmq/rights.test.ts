@@ -19,7 +19,11 @@ import { encodeReceipt } from './grpc/receipts.ts'
 import { REQUEST, RESPONSE } from './packets.ts'
 
 const isOwn = (name: string): boolean => name.endsWith('own')
-const STRANGER = { mayPublish: isOwn, maySubscribe: isOwn } as unknown as Access
+const STRANGER = {
+  mayPublish: isOwn,
+  maySubscribe: isOwn,
+  ruleTo: (operation: string) => ({ allow: operation === 'create' }),
+} as unknown as Access
 
 let bench: RocketMqBench
 let owner: RocketMqClient
@@ -173,4 +177,11 @@ test('a reply does not show its signature to the client that asked', async () =>
   const reply = stranger.received.find(({ code }) => code === REQUEST.pushReply)
   expect(reply?.fields['properties']).toBe(properties)
   expect(JSON.stringify(reply?.fields)).not.toMatch(/AccessKey|Signature/)
+})
+
+test('a rule that denies to delete or alter a topic holds for who may read and write it', async () => {
+  const grown = { topic: 'own', readQueueNums: '9', writeQueueNums: '9', perm: '6' }
+  for (const code of [REQUEST.createTopic, REQUEST.deleteTopicInBroker]) {
+    expect((await ask(stranger, code, grown))?.code).toBe(RESPONSE.noPermission)
+  }
 })

@@ -134,3 +134,11 @@ test.each([
   const refused = { status: 400, body: { reason: expect.stringContaining('not supported') } }
   expect(await bench.ask('POST', '/definitions', { body })).toMatchObject(refused)
 })
+
+test("a user of Kafka's tools, who has no password, keeps its verifier through export and import", async () => {
+  await bench.ask('POST', '/definitions', { body: DEFINITIONS })
+  const user = { credentials: { scram: 'y' }, tags: [] }
+  bench.resources.set('user', 'kafka', user)
+  await bench.ask('POST', '/definitions', { body: await exported() })
+  expect(JSON.parse(bench.resources.get('user', '', 'kafka')?.value ?? '')).toEqual(user)
+})

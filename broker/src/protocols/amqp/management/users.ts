@@ -2,11 +2,12 @@
  * `/api/users` and `/api/permissions`. Users are the broker's own, for all protocols: an administrator has the tag `admin`
  * there, and may do everything. Permissions hold for AMQP.
  */
-import { USER_KINDS, userOfResource } from '@robust/proto'
+import { DEFAULT_TENANT } from '../../../core/tenants.ts'
 import { namePattern } from '../../../security/name-pattern.ts'
 import { FOREIGN_HASHES, hashPassword } from '../../../security/password-hash.ts'
 import { scramVerifiers } from '../../../security/scram.ts'
 import { TENANT_PERMISSION } from '../../../security/tenant-permissions.ts'
+import { TOPIC_PERMISSION } from '../../../security/topic-permissions.ts'
 import { badRequest, type Call, CREATED, DONE, notFound, type Route } from './call.ts'
 import { isObject, type JsonObject } from './json-values.ts'
 import { listed } from './lists.ts'
@@ -57,11 +58,10 @@ async function credentialsOf(given: JsonObject): Promise<{ readonly password?: s
   return { password: `rabbitmq-${known}$${hash}` }
 }
 
-/** SCRAM verifiers cannot be made from a hash, so they stay when the hash is the stored one. */
+/** SCRAM verifiers cannot be made from a hash, so they stay when the hash is the stored one, or there is none as before. */
 function keptCredentials(known: Entry | undefined, given: { readonly password?: string }): object {
   const stored = known?.value['credentials']
-  const isSame =
-    isObject(stored) && given.password !== undefined && stored['password'] === given.password
+  const isSame = isObject(stored) && stored['password'] === given.password
   return isSame ? stored : given
 }
 
@@ -78,10 +78,11 @@ export async function userChange(
   if (name === GUEST && !services.cluster.knowsLocalUsers()) {
     throw badRequest('a broker of an older version would let guest in from other machines, too')
   }
-  const tags = tagsIn(given['tags']).map((tag) => (tag === ADMINISTRATOR ? 'admin' : tag))
   const known = services.metadata.get(USER, '', name)
   // RabbitMQ's tools know neither of these: a new password must not move a user to `default`, nor enable it.
   const tenant = known?.value['tenant'] ?? given['tenant']
+  const admin = (tenant ?? DEFAULT_TENANT) === DEFAULT_TENANT ? 'admin' : 'tenant-admin'
+  const tags = tagsIn(given['tags']).map((tag) => (tag === ADMINISTRATOR ? admin : tag))
   const isDisabled = known?.value['disabled'] === true || given['disabled'] === true
   const value = {
     credentials: keptCredentials(known, await credentialsOf(given)),
@@ -125,13 +126,20 @@ function userAt(call: Call, name: string): Entry {
 async function deleteUsers(call: Call, names: readonly string[]): Promise<void> {
   const { metadata } = call.services
   const users = names.map((name) => userAt(call, name).name)
+  const isTheirs = ({ value }: Entry) => users.includes(String(value['user']))
+  const gone = (kind: string, entries: readonly Entry[]): EntryChange[] =>
+    entries.map(({ tenant, name }) => ({ kind, tenant, name, value: undefined }))
   await metadata.change([
     ...users.map((name) => ({ kind: USER, tenant: '', name, value: undefined })),
-    ...USER_KINDS.flatMap((kind) =>
-      metadata
-        .list(kind)
-        .filter((each) => users.includes(userOfResource(each)))
-        .map(({ tenant, name }) => ({ kind, tenant, name, value: undefined })),
+    ...gone('permission', metadata.list('permission').filter(isTheirs)),
+    ...gone('access-key', metadata.list('access-key').filter(isTheirs)),
+    ...gone(
+      TENANT_PERMISSION,
+      metadata.list(TENANT_PERMISSION).filter(({ name }) => users.includes(name)),
+    ),
+    ...gone(
+      TOPIC_PERMISSION,
+      metadata.list(TOPIC_PERMISSION).filter(({ name }) => users.includes(name)),
     ),
   ])
 }

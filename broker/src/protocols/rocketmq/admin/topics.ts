@@ -24,10 +24,17 @@ import { queueOf, tableByQueue } from './tables.ts'
 const DONE: Answer = {}
 
 /** Throws RocketMqError noPermission. */
-export function authorizeManaging(call: Call, topic: string): void {
+export function authorizeManaging(
+  call: Call,
+  topic: string,
+  operation?: 'create' | 'alter' | 'delete',
+): void {
   const { access } = call.caller
   const name = call.services.topics.nameOf(topic)
-  if (access === undefined || (access.mayPublish(name) && access.maySubscribe(name))) return
+  if (access === undefined) return
+  // Kafka's clients have the same topics: what a rule denies them is denied here too.
+  const isDenied = () => operation && access.ruleTo(operation, 'address', name)?.allow === false
+  if (access.mayPublish(name) && access.maySubscribe(name) && !isDenied()) return
   call.services.counts.denied++
   throw new RocketMqError('noPermission', `no right to manage the topic ${topic}`)
 }
@@ -102,8 +109,11 @@ function wishOf({ topicName, readQueueNums = 0, writeQueueNums = 0, ...more }: W
 }
 
 /** An operator who is told of a success would take the topic for closed, or its queues for gone. Throws RocketMqError. */
-function check(call: Call, { name, queues, permission }: Wish): void {
-  authorizeManaging(call, name)
+function check(call: Call, { name, queues, type, permission }: Wish): void {
+  const known = call.services.topics.get(name)
+  const isChanged =
+    known && (known.partitions !== queues || (type && type !== typeOf(call.services, known)))
+  authorizeManaging(call, name, known === undefined ? 'create' : isChanged ? 'alter' : undefined)
   const rights = permission & (PERMISSION.read | PERMISSION.write)
   if (rights === PERMISSION.read || rights === PERMISSION.write) {
     const why = 'a topic is read and written; rights are those of users'
@@ -113,8 +123,8 @@ function check(call: Call, { name, queues, permission }: Wish): void {
     throw new RocketMqError('invalidParameter', `a topic has 1 to ${QUEUES_MAX} queues`)
   }
   const { topics } = call.services
-  const { partitions = queues } = topics.get(name) ?? {}
-  if (topics.get(name) === undefined) checkName(name)
+  const { partitions = queues } = known ?? {}
+  if (known === undefined) checkName(name)
   if (partitions > queues) {
     const why = `the topic ${name} has ${partitions} queues, and none can be taken away: ask for ${partitions} or more`
     throw new RocketMqError('invalidParameter', why)
@@ -150,7 +160,7 @@ async function grant(call: Call, wish: Wish): Promise<void> {
 /** Tools tell every broker, and then the name server: that it is gone already is what is wanted. */
 export async function deleteTopic(call: Call): Promise<Answer> {
   const name = textField(call, 'topic')
-  authorizeManaging(call, name)
+  authorizeManaging(call, name, 'delete')
   const { topics } = call.services
   if (topics.get(name) !== undefined) await topics.remove(name, actorOf(call))
   return DONE
