@@ -24,12 +24,16 @@ export function numericOf(text: string): Numeric {
 
 /** Its sign says which is greater. A long beside a double is a double, as in Java. */
 export function difference(a: Numeric, b: Numeric): number {
+  // Infinity less itself is no number.
+  if (a === b) return 0
   return typeof a === 'bigint' && typeof b === 'bigint' ? Number(a - b) : Number(a) - Number(b)
 }
 
-/** `sign`: one of `+ - * /`. */
+/** `sign`: one of `+ - * / %`. */
 export function computed(sign: string, a: Numeric, b: Numeric): Numeric {
   const [x, y] = [Number(a), Number(b)]
+  if (sign === '%')
+    return isWhole(a) && isWhole(b) && y !== 0 ? fitted(BigInt(a) % BigInt(b)) : x % y
   const rounded = sign === '+' ? x + y : sign === '-' ? x - y : sign === '*' ? x * y : x / y
   const isSmall = typeof a === 'number' && typeof b === 'number' && Math.abs(rounded) < 2 ** 53
   if (isSmall || !isWhole(a) || !isWhole(b)) return rounded

@@ -30,6 +30,14 @@ export function toKeyedRecord(message: Message, shared: readonly RecordHeader[] 
   const isToken = ([name, value]: RecordHeader): boolean =>
     name === MESSAGE_ID && message.token !== '' && text(value) === message.token
   const foreign = shared.filter((one) => one[0] !== KEY && isForeign(one[0]) && !isToken(one))
+  if (message.token !== '' && foreign.some(([name]) => name === MESSAGE_ID)) {
+    // Its own id counts; the token is the last header.
+    return {
+      ...record,
+      key,
+      headers: [...record.headers.with(-1, [MOVED_FROM, utf8(message.token)]), ...foreign],
+    }
+  }
   return { ...record, key, headers: [...record.headers, ...foreign] }
 }
 

@@ -36,6 +36,9 @@ describe('selectors', () => {
     'weight = 04704 AND 010L = 8 AND 010.5 = 10.5',
     '"a.b" = 1 AND a.b = 1',
     'missing > 1 OR TRUE',
+    'NOT weight = 4 AND rate > 0.0',
+    'weight % 7 = 1 AND 9007199254740993 % 2 = 1 AND 1e999 = 1e999',
+    "colour CONTAINS 'lu' AND colour startswith 'b' AND colour NOT ENDSWITH 'b' AND contains IS NULL",
     "'100%' LIKE '100!%' ESCAPE '!'",
   ])('match: %s', (source) => {
     expect(matches(source, car)).toBe(true)
@@ -44,6 +47,8 @@ describe('selectors', () => {
   test.each([
     'missing = 1',
     'NOT missing = 1',
+    "missing NOT CONTAINS 'a'",
+    'weight % 0 = 0',
     "missing LIKE '%'",
     'missing BETWEEN 1 AND 2',
     "missing IN ('a')",
@@ -181,4 +186,16 @@ describe('tags', () => {
     expect(compileTags('a')(undefined)).toBe(false)
     for (const all of ['*', '', ' ']) expect(compileTags(all)(undefined)).toBe(true)
   })
+})
+
+test.each([
+  `"properties.correlation-id" = 'c' AND properties.correlation_id = 'c' AND p.correlation_id = 'c'`,
+  "p.subject = 'a.b' AND JMSType = 'a.b' AND h.priority = 4 AND p.creation_time = 7",
+  'a.n = 5 AND application_properties.n = 5 AND a.own = 1',
+  'address IS NULL AND publisher IS NULL',
+])('a selector sees of a message without types what its consumer sees: %s', (source) => {
+  const given = { address: 'a/b', publisher: 'p', 'correlation-id': 'c', n: '5', 'a.own': '1' }
+  const headers = Object.entries(given).map(([name, text]) => [name, Buffer.from(text)] as const)
+  const isWanted = recordMatcher(source, { readable: (record) => record })
+  expect(isWanted({ timestamp: 7, key: null, value: null, headers })).toBe(true)
 })

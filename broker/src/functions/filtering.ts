@@ -38,6 +38,12 @@ type Evaluate = (properties: Properties) => SelectorValue
 const CHARACTERS_MAX = 4_096
 const DEPTH_MAX = 64
 const LIST_MAX = 256
+/** RocketMQ's operators. They are no keywords, since a property of JMS may have such a name. */
+const PARTS = new Map<string, 'includes' | 'startsWith' | 'endsWith'>([
+  ['CONTAINS', 'includes'],
+  ['STARTSWITH', 'startsWith'],
+  ['ENDSWITH', 'endsWith'],
+])
 
 /** Throws SelectorError. An empty text matches everything. */
 export function compileSelector(source: string): Selector {
@@ -215,7 +221,20 @@ class Parser {
       }
     }
     if (this.#accept('word', 'IN')) return this.#in(left)
-    return this.#accept('word', 'LIKE') ? this.#like(left) : undefined
+    return this.#accept('word', 'LIKE') ? this.#like(left) : this.#part(left)
+  }
+
+  #part(left: Evaluate): Evaluate | undefined {
+    const { kind, value: word } = this.#peek
+    const method = kind === 'name' ? PARTS.get(word.toUpperCase()) : undefined
+    if (method === undefined) return undefined
+    this.#at++
+    const part = this.#text()
+    return (properties) => {
+      const value = left(properties)
+      const text = value instanceof Untyped ? value.text : value
+      return typeof text === 'string' ? text[method](part) : undefined
+    }
   }
 
   #in(left: Evaluate): Evaluate {
@@ -265,7 +284,11 @@ class Parser {
 
   #product(): Evaluate {
     let left = this.#factor()
-    for (let sign = this.#accept('sign', '*', '/'); sign; sign = this.#accept('sign', '*', '/')) {
+    for (
+      let sign = this.#accept('sign', '*', '/', '%');
+      sign;
+      sign = this.#accept('sign', '*', '/', '%')
+    ) {
       left = arithmetic(sign, left, this.#factor())
     }
     return left

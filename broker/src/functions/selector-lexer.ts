@@ -38,7 +38,7 @@ const WORDS = new Set([
 const SPACE = /[\s]+/y
 const NUMBER = /(?:0[xX][\da-fA-F]+|(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?)[lLfFdD]?/y
 const NAME = /[\p{L}_$][\p{L}\p{N}_$.]*/uy
-const SIGN = /<>|<=|>=|!=|[=<>()+\-*/,]/y
+const SIGN = /<>|<=|>=|!=|[=<>()+\-*/%,]/y
 
 /** Throws SelectorError. */
 export function tokensOf(source: string): Token[] {

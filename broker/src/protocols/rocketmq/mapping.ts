@@ -158,11 +158,12 @@ function isPropertyName(name: string): boolean {
 
 /** Text of one property; undefined: the message has none. Clients keep the last of a repeated one. */
 export function propertyOf(record: StoredRecord, name: string): string | undefined {
-  if (name === PROPERTY.keys) return record.key === null ? undefined : textOf(record.key)
-  if (isReserved(name))
-    return parseProperties(contentOf(record).apart).findLast(([own]) => own === name)?.[1]
-  const wanted = SHARED.get(name) ?? name
-  const value = record.headers.findLast(([header]) => header === wanted)?.[1]
+  if (name === PROPERTY.keys && record.key !== null) return textOf(record.key)
+  const apart =
+    isReserved(name) && parseProperties(contentOf(record).apart).findLast(([own]) => own === name)
+  if (apart) return apart[1]
+  const shared = SHARED.get(name)
+  const value = record.headers.findLast(([header]) => header === name || header === shared)?.[1]
   return value && textOf(value)
 }
 
