@@ -37,6 +37,8 @@ export class Flow<T extends Published> {
   #waiting: Parcel<T>[] = []
   /** Monotonic, ms: the owner has sent something back and is not asked again before. */
   retryAtMs = 0
+  /** Nothing that waits is sent while storage is full. */
+  awaitsRoom = false
 
   constructor(shard: number) {
     this.shard = shard

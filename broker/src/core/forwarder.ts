@@ -33,6 +33,7 @@ export interface ForwarderOptions {
   readonly peers: Peers
   readonly clock: Clock
   readonly stamps: Stamps
+  readonly pressure: { readonly isFull: boolean }
 }
 
 export interface ForwardOptions {
@@ -41,12 +42,15 @@ export interface ForwardOptions {
   /** The shard that keeps the message as the retained one; -1: none. */
   readonly retainedShard: number
   readonly source?: Source | undefined
+  /** Storage is full, so the message waits here: at an owner it would hold up the consumers, who make room. */
+  readonly awaitsRoom?: boolean
 }
 
 /** One published message and how many destinations have not confirmed it. */
 interface Pending extends Published {
   receipt: PublishConfirm | undefined
   readonly source: Source | undefined
+  readonly awaitsRoom: boolean
   remaining: number
   /** It was to be retained, and was not kept. */
   isUnkept: boolean
@@ -97,7 +101,7 @@ export class Forwarder {
 
   /** Settles the receipt when every destination has confirmed the message. */
   forward(message: Message, route: Route, more: ForwardOptions): void {
-    const { receipt, retainedShard, source } = more
+    const { receipt, retainedShard } = more
     const { logs, queues } = route
     const isLoose = message.qos === 0
     if (isLoose) this.#sendLoosely(message, route)
@@ -109,7 +113,7 @@ export class Forwarder {
       receipt?.settle('accepted')
       return
     }
-    const pending = this.#begin(message, receipt, source)
+    const pending = this.#begin(message, more)
     const byNode = new Map<string, Destination[]>(peers.map((peer) => [peer, []]))
     for (const shard of shards) this.#place({ kind: 'sessions', shard, epoch: 0 }, pending, byNode)
     for (const shard of groups) this.#place({ kind: 'groups', shard, epoch: 0 }, pending, byNode)
@@ -161,14 +165,18 @@ export class Forwarder {
     return here.queues.hold(queue, message)
   }
 
-  #begin(
-    message: Message,
-    receipt: PublishConfirm | undefined,
-    source: Source | undefined,
-  ): Pending {
+  #begin(message: Message, { receipt, source, awaitsRoom = false }: ForwardOptions): Pending {
     const own = ownCopy(message)
     const order = ++this.#order
-    const pending = { message: own, order, receipt, source, remaining: 1, isUnkept: false }
+    const pending = {
+      message: own,
+      order,
+      receipt,
+      source,
+      awaitsRoom,
+      remaining: 1,
+      isUnkept: false,
+    }
     if (receipt?.refusable === true && message.qos === 1) this.#refusable.set(order, pending)
     if (message.qos === 0) this.#looseBytes += sizeOf(own)
     source?.began()
@@ -271,7 +279,8 @@ export class Forwarder {
   #place(place: Destination, pending: Pending, byNode: Map<string, Destination[]>): void {
     const flow = this.#flowOf(place)
     const target = targetOf(flow.shard, this.#options)
-    if (target === undefined || !flow.admits(target)) {
+    if (target === undefined || pending.awaitsRoom || !flow.admits(target)) {
+      flow.awaitsRoom ||= pending.awaitsRoom
       pending.remaining++
       flow.wait({ published: pending, place })
       this.#arrange(flow)
@@ -386,7 +395,9 @@ export class Forwarder {
   }
 
   #resendOf(flow: Flow<Pending>): void {
-    const { clock } = this.#options
+    const { clock, pressure } = this.#options
+    flow.awaitsRoom &&= pressure.isFull
+    if (flow.awaitsRoom) return
     if (!flow.isReady(targetOf(flow.shard, this.#options), clock.nowMs())) return
     for (const parcel of flow.take()) {
       const { published, place } = parcel

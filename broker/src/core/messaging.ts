@@ -204,7 +204,8 @@ export class Messaging {
     const retainedShard = message.retain ? shardOf('retained', message.address, shardCount) : -1
     const gated = receipt && receipt.isSilent !== true ? this.#gated(receipt, delayMs) : undefined
     const source = receipt?.source
-    this.#forwarder.forward(message, route, { receipt: gated, retainedShard, source })
+    const awaitsRoom = delayMs > 0 && source !== undefined && this.#options.pressure.isFull
+    this.#forwarder.forward(message, route, { receipt: gated, retainedShard, source, awaitsRoom })
     return false
   }
 

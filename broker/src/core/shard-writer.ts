@@ -263,7 +263,11 @@ export class ShardWriter {
   /** The log is gone for good, and with it the name: nobody reads or writes it from now on. */
   deleteLog(log: string): void {
     if (this.#isLarge(log, this.endOf(log))) this.sweeper.dropLog(log)
-    else this.dropLog(log)
+    else {
+      // Full storage takes the cut ahead of what waits.
+      if (this.endOf(log) > this.startOf(log)) this.cut(log, this.endOf(log))
+      this.dropLog(log)
+    }
   }
 
   #isLarge(log: string, beforeOffset: number): boolean {
@@ -479,6 +483,8 @@ export class ShardWriter {
    * what is cut, whatever becomes of the rest, and it is cut once more in its turn.
    */
   #freeing(): Operation[] {
+    // The trims of queues are late operations.
+    for (const staged of this.#queue) if (staged.late.size > 0) this.#seal(staged)
     const cuts = new Map<string, number>()
     for (const { operations } of this.#queue) {
       for (const each of operations) if (each.kind === 'trim') cuts.set(each.log, each.beforeOffset)

@@ -145,7 +145,7 @@ export class Sweeper {
   *trims(): Iterable<{ readonly log: string; readonly before: number }> {
     for (const { sweep, isOver } of this.#active.values()) {
       if (isOver || sweep.kind !== 'log' || this.#isStale(sweep)) continue
-      if (sweep.before !== undefined) yield { log: sweep.log, before: sweep.before }
+      yield { log: sweep.log, before: sweep.before ?? this.#options.writer.endOf(sweep.log) }
     }
   }
 

@@ -205,6 +205,24 @@ describe('directory', () => {
     await full.stop()
   })
 
+  test.each([
+    [900_000, true],
+    [600_000, false],
+  ])(
+    'with %i bytes left of the reserve, keys are written; records: %s',
+    async (freeBytes, takesRecords) => {
+      const full = await openLevelDbStorage(join(directory, `left-${freeBytes}`), {
+        reserveBytes: 1_000_000,
+        measureFreeBytes: async () => freeBytes,
+      })
+      const writer = await openWriter(full)
+      await writer.commit(put('cursor', 'x'))
+      const appended = writer.commit(append('log', 0, 'x'))
+      await (takesRecords ? appended : expectCode(appended, 'FULL'))
+      await full.stop()
+    },
+  )
+
   test('a full disk is FULL for what adds, while deletes and reads go on', async () => {
     let freeBytes = 10_000_000
     const full = await openLevelDbStorage(join(directory, 'full'), {

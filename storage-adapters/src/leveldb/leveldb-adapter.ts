@@ -485,14 +485,15 @@ function largeReplacements(prepared: readonly PreparedOperation[]): BatchOperati
 }
 
 /**
- * Share of the disk's reserve that a commit must leave. A replacement frees room, but only later: it may use half of
- * the reserve. A commit that only deletes is always taken: 0.
+ * Share of the disk's reserve that a commit must leave. Brokers refuse messages at the whole reserve; those that are under way
+ * by then must pass, since consumers would wait behind them. Consumers and compaction make room, but need a little first.
+ * A commit that only deletes is always taken: 0.
  */
 function reserveShareOf({ operations }: CommitRequest): number {
   let share = 0
   for (const { kind } of operations) {
-    if (kind === 'append' || kind === 'put') return 1
-    if (kind === 'replace') share = 1 / 2
+    if (kind === 'append') return 5 / 8
+    if (kind === 'replace' || kind === 'put') share = 1 / 2
   }
   return share
 }

@@ -36,15 +36,19 @@ function settleAll({ messages }: ConsumerProbe, kind: 'acknowledge' | 'reject'):
   node.queues.client.ask('q', { kind: 'settle', settlements }).catch(() => undefined)
 }
 
+function fill() {
+  const real = cluster.storage.commit.bind(cluster.storage)
+  return vi.spyOn(cluster.storage, 'commit').mockImplementation(async (request) => {
+    if (request.operations.every(({ kind }) => kind === 'trim')) return real(request)
+    throw new StorageError('FULL', 'there is no room')
+  })
+}
+
 test('a limit of bytes drops nothing for messages that full storage let go before a crash', async () => {
   await node.queues.client.create('q', { policy: { bytesMax: 4_000, overflow: 'drop-head' } })
   for (let batch = 0; batch < 40; batch++) await send('q', 10)
   const taken = await take('q', 300)
-  const real = cluster.storage.commit.bind(cluster.storage)
-  const full = vi.spyOn(cluster.storage, 'commit').mockImplementation(async (request) => {
-    if (request.operations.every(({ kind }) => kind === 'trim')) return real(request)
-    throw new StorageError('FULL', 'there is no room')
-  })
+  const full = fill()
   settleAll(taken, 'acknowledge')
   await cluster.clock.advance(2_000)
   await cluster.kill('a')
@@ -74,4 +78,23 @@ test('a dead letter reaches a queue once, however long another one is full', asy
   settleAll(await take('q', 1), 'reject')
   for (let step = 0; step < 130; step++) await cluster.clock.advance(10_000)
   expect((await take('free', 9)).messages).toHaveLength(1)
+})
+
+test.each([
+  ['purge', 400],
+  ['delete', 400],
+  ['purge', 20_000],
+  ['delete', 20_000],
+])('%s frees %i messages behind a commit that waits for room', async (verb, count) => {
+  const { client } = node.queues
+  await client.create('q', {})
+  await client.create('other', {})
+  await send('q', count)
+  fill()
+  send('other', 1).catch(() => undefined)
+  await cluster.clock.advance(500)
+  const done = verb === 'purge' ? client.ask('q', { kind: 'purge' }) : client.delete('q')
+  done.catch(() => undefined)
+  await cluster.clock.advance(8_000)
+  expect(await cluster.storage.logs(0)).toMatchObject([{ startOffset: count }])
 })

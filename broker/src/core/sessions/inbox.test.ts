@@ -1,7 +1,7 @@
 import { createMemoryStorage } from '@robust/storage-adapters'
 import { expect, test } from 'vitest'
 import { messageTo } from '../../testing/core-cluster.ts'
-import { VirtualClock } from '../../testing/virtual-clock.ts'
+import { settle, VirtualClock } from '../../testing/virtual-clock.ts'
 import { ShardWriter } from '../shard-writer.ts'
 import { encodeJson } from '../stored.ts'
 import { inboxLog } from './session-keys.ts'
@@ -63,3 +63,23 @@ test.each([undefined, { acknowledged: 0, done: [1], released: [2], sent: 3 }])(
     expect([inbox.depth, inbox.released()]).toEqual([0, []])
   },
 )
+
+test('Inbox keeps the tokens of large exactly-once messages, and not their bytes', async () => {
+  const { inbox, writer, storage } = await opened()
+  const message = (at: number) => messageTo('m', 'x'.repeat(900_000), { qos: 2, token: `t${at}` })
+  inbox.attach(10)
+  inbox.start()
+  for (let at = 0; at < 12; at++) {
+    void inbox.append(message(at), [])
+    await settle()
+    await inbox.release([at])
+    inbox.acknowledge([at])
+    inbox.flush()
+  }
+  await writer.drained()
+  expect(writer.startOf(inboxLog('s'))).toBeGreaterThanOrEqual(8)
+  const next = await opened(storage, 2)
+  await next.inbox.recoverTokens()
+  for (const at of [0, 11]) void next.inbox.append(message(at), [])
+  expect(next.writer.endOf(inboxLog('s'))).toBe(12)
+})

@@ -17,6 +17,11 @@ export function cursorKey(session: string): string {
   return `cursor/${session}`
 }
 
+/** Tokens of messages that were too large to be kept for them. */
+export function inboxTokensKey(session: string): string {
+  return `inbox-tokens/${session}`
+}
+
 /** NUL cannot be part of a session name or a filter, so the parts cannot run into each other. */
 export function subscriptionKey(session: string, filter: string): string {
   return `subscription/${session}\0${filter}`

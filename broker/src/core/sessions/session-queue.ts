@@ -30,7 +30,7 @@ import type { Delivery } from '../ports/connections.ts'
 import { fromRecord, type InboxEntry, toRecord } from '../record.ts'
 import type { CommitOutcome, ShardWriter } from '../shard-writer.ts'
 import { decodeJson, encodeJson } from '../stored.ts'
-import { cursorKey, inboxLog } from './session-keys.ts'
+import { cursorKey, inboxLog, inboxTokensKey } from './session-keys.ts'
 import type { SessionLosses } from './session-losses.ts'
 
 export interface InboxOptions {
@@ -56,6 +56,8 @@ interface StoredCursor {
 const PUSH_MESSAGES_MAX = 256
 /** Share of its bound from which on an inbox is told of. */
 const FILLING = 0.8
+/** Acknowledged messages go when they have so many bytes, however few they are. */
+const TRIM_BYTES = 4 * 1024 * 1024
 const READ_RETRY_MS = 500
 /** Expired messages that are told of at once. */
 const TOLD_AT_ONCE_MAX = 256
@@ -77,6 +79,8 @@ export class SessionQueue {
   #committed = 0
   #staged = 0
   #trimmed = 0
+  /** Since everything acknowledged was last trimmed. */
+  #landedBytes = 0
   #inFlight = 0
   /** Bytes of messages that are in flight, by offset. */
   readonly #sizes = new OffsetRing()
@@ -129,6 +133,9 @@ export class SessionQueue {
   async recoverTokens(): Promise<void> {
     const { storage, writer } = this.#options
     const { shard } = writer
+    const key = inboxTokensKey(this.#options.session)
+    const stored = writer.startOf(this.#log) > 0 ? await storage.get(shard, key) : undefined
+    for (const token of stored ? decodeJson<string[]>(stored) : []) this.#remember(token)
     let fromOffset = this.#trimmed
     while (fromOffset < this.#committed) {
       const request = { shard, log: this.#log, fromOffset, bytesMax: INBOX_READ_BYTES }
@@ -138,6 +145,7 @@ export class SessionQueue {
       for (const record of batches.flatMap((batch) => decodeRecordBatch(batch))) {
         const { token } = fromRecord(record).message
         if (token !== '') this.#remember(token)
+        if (record.offset < this.#acknowledged) this.#landedBytes += record.value?.length ?? 0
         fromOffset = Math.max(fromOffset, record.offset + 1)
       }
     }
@@ -277,6 +285,7 @@ export class SessionQueue {
     this.#flush?.cancel()
     this.#options.writer.dropLog(this.#log)
     this.#options.writer.delete(cursorKey(this.#options.session))
+    this.#options.writer.delete(inboxTokensKey(this.#options.session))
   }
 
   stop(): void {
@@ -378,7 +387,9 @@ export class SessionQueue {
   }
 
   #landed(offset: number): void {
-    this.#bytesInFlight -= this.#sizes.delete(offset) ?? 0
+    const bytes = this.#sizes.delete(offset) ?? 0
+    this.#bytesInFlight -= bytes
+    this.#landedBytes += bytes
   }
 
   #mayPush(count: number): boolean {
@@ -478,7 +489,14 @@ export class SessionQueue {
 
   /** Exactly-once messages stay a while after their acknowledgement, for the sake of their tokens. */
   #trim(): void {
-    const { writer } = this.#options
+    const { writer, session } = this.#options
+    if (this.#landedBytes >= TRIM_BYTES && this.#acknowledged > this.#trimmed) {
+      if (this.#tokens.size > 0) writer.put(inboxTokensKey(session), encodeJson([...this.#tokens]))
+      this.#landedBytes = 0
+      this.#trimmed = this.#acknowledged
+      writer.trim(this.#log, this.#acknowledged)
+      return
+    }
     const kept = this.#tokens.size > 0 ? TOKENS_REMEMBERED_MAX : 0
     const before = this.#acknowledged - kept
     const empty = kept === 0 && this.#acknowledged === writer.endOf(this.#log)

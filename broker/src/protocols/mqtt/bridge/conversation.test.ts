@@ -79,6 +79,7 @@ test('Bridge lets the other side wait while there is no room: it would drop what
   node.pressure.refused(0)
   remote.publish('in/a', 'x', { qos: 1, messageId: 1, retain: true })
   await expect.poll(() => bridge.status.received).toBe(1)
+  expect(node.messaging.counts.held).toBeGreaterThan(0)
   node.pressure.accepted(0)
   await expect
     .poll(async () => {
