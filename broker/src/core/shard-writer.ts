@@ -262,6 +262,7 @@ export class ShardWriter {
 
   /** The log is gone for good, and with it the name: nobody reads or writes it from now on. */
   deleteLog(log: string): void {
+    for (const { pinned } of this.#queue) pinned.delete(log)
     if (this.#isLarge(log, this.endOf(log))) this.sweeper.dropLog(log)
     else {
       // Full storage takes the cut ahead of what waits.

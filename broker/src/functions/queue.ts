@@ -714,7 +714,11 @@ export class Queue {
           group: undefined,
         })
         if (picked === undefined) return
-        store.batch(() => this.dismiss(picked.entry, 'overflow'))
+        store.batch(() => {
+          // The message that it makes way for may never be stored.
+          store.lane(picked.entry.level).pin()
+          this.dismiss(picked.entry, 'overflow')
+        })
       }
     })
   }

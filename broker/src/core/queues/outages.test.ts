@@ -98,3 +98,15 @@ test.each([
   await cluster.clock.advance(8_000)
   expect(await cluster.storage.logs(0)).toMatchObject([{ startOffset: count }])
 })
+
+test('no message is dropped for one that never finds room', async () => {
+  await node.queues.client.create('q', { policy: { lengthMax: 5, overflow: 'drop-head' } })
+  await send('q', 5)
+  const full = fill()
+  send('q', 5).catch(() => undefined)
+  await cluster.clock.advance(4_000)
+  await cluster.kill('a')
+  full.mockRestore()
+  await own('b')
+  expect((await take('q', 9)).messages).toHaveLength(5)
+})

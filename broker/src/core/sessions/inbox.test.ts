@@ -1,5 +1,5 @@
-import { createMemoryStorage } from '@robust/storage-adapters'
-import { expect, test } from 'vitest'
+import { createMemoryStorage, StorageError } from '@robust/storage-adapters'
+import { expect, test, vi } from 'vitest'
 import { messageTo } from '../../testing/core-cluster.ts'
 import { settle, VirtualClock } from '../../testing/virtual-clock.ts'
 import { ShardWriter } from '../shard-writer.ts'
@@ -82,4 +82,17 @@ test('Inbox keeps the tokens of large exactly-once messages, and not their bytes
   await next.inbox.recoverTokens()
   for (const at of [0, 11]) void next.inbox.append(message(at), [])
   expect(next.writer.endOf(inboxLog('s'))).toBe(12)
+})
+
+test('Inbox is not cut ahead of its tokens while storage is full', async () => {
+  const { inbox, storage } = await opened()
+  inbox.attach(10)
+  inbox.start()
+  void inbox.append(messageTo('m', 'x'.repeat(5_000_000), { qos: 2, token: 't' }), [])
+  await settle()
+  vi.spyOn(storage, 'commit').mockRejectedValueOnce(new StorageError('FULL', 'there is no room'))
+  inbox.acknowledge([0])
+  inbox.flush()
+  await settle()
+  expect(await storage.logs(1)).toMatchObject([{ startOffset: 0 }])
 })

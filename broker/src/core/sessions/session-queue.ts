@@ -491,7 +491,12 @@ export class SessionQueue {
   #trim(): void {
     const { writer, session } = this.#options
     if (this.#landedBytes >= TRIM_BYTES && this.#acknowledged > this.#trimmed) {
-      if (this.#tokens.size > 0) writer.put(inboxTokensKey(session), encodeJson([...this.#tokens]))
+      if (this.#tokens.size > 0) {
+        writer.batch(() => {
+          writer.put(inboxTokensKey(session), encodeJson([...this.#tokens]))
+          writer.pin(this.#log, Math.max(this.#trimmed, this.#acknowledged - TOKENS_REMEMBERED_MAX))
+        })
+      }
       this.#landedBytes = 0
       this.#trimmed = this.#acknowledged
       writer.trim(this.#log, this.#acknowledged)

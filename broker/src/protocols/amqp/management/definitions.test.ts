@@ -141,4 +141,6 @@ test("a user of Kafka's tools, who has no password, keeps its verifier through e
   bench.resources.set('user', 'kafka', user)
   await bench.ask('POST', '/definitions', { body: await exported() })
   expect(JSON.parse(bench.resources.get('user', '', 'kafka')?.value ?? '')).toEqual(user)
+  await bench.ask('PUT', '/users/kafka', { body: { password_hash: '', tags: '' } })
+  expect(bench.resources.get('user', '', 'kafka')?.value).not.toContain('scram')
 })

@@ -58,11 +58,14 @@ async function credentialsOf(given: JsonObject): Promise<{ readonly password?: s
   return { password: `rabbitmq-${known}$${hash}` }
 }
 
-/** SCRAM verifiers cannot be made from a hash, so they stay when the hash is the stored one, or there is none as before. */
-function keptCredentials(known: Entry | undefined, given: { readonly password?: string }): object {
+/** SCRAM verifiers cannot be made from a hash, so they stay when the hash is the stored one. Throws HttpError. */
+async function keptCredentials(known: Entry | undefined, given: JsonObject): Promise<object> {
   const stored = known?.value['credentials']
-  const isSame = isObject(stored) && stored['password'] === given.password
-  return isSame ? stored : given
+  const wanted = await credentialsOf(given)
+  // An empty hash takes all credentials away, unless it comes back as `describeUser` gave it.
+  const isCleared =
+    wanted.password === undefined && given['hashing_algorithm'] !== `${ALGORITHM}scrypt`
+  return isObject(stored) && !isCleared && stored['password'] === wanted.password ? stored : wanted
 }
 
 /** The change that makes the user, or gives it another password and other tags. Throws HttpError. */
@@ -85,7 +88,7 @@ export async function userChange(
   const tags = tagsIn(given['tags']).map((tag) => (tag === ADMINISTRATOR ? admin : tag))
   const isDisabled = known?.value['disabled'] === true || given['disabled'] === true
   const value = {
-    credentials: keptCredentials(known, await credentialsOf(given)),
+    credentials: await keptCredentials(known, given),
     ...(tenant !== undefined && { tenant }),
     ...(isDisabled && { disabled: true }),
     tags,
