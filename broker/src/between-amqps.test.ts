@@ -172,6 +172,12 @@ describe("properties that a producer of Kafka has made up in a stream's record",
     expectReadable('amqp10', Buffer.from(head + rest, 'hex'))
   })
 
+  test('can be read when the header claims more bytes than there are', () => {
+    const head = '019807000000220500000000000000000178016b005370c0020141'
+    const rest = '005372c10802a303782d615401005373c00401a10169005374c10702a10174a10176005377a148'
+    expectReadable('amqp10', Buffer.from(head + rest, 'hex'))
+  })
+
   describe.each(Object.entries(natives))('by damaging those of %s', (protocol, whole) => {
     test.each(SEEDS)('can be read by both versions; seed %i', (seed) => {
       const chance = chanceOf(seed)

@@ -90,7 +90,8 @@ describe.skipIf(preload === undefined)('LevelDB', () => {
     await openWriter(client)
     disk.fault(`free ${400 * 1024 ** 2}`)
     await expect.poll(() => client.pressure ?? 0, { timeout: 20_000 }).toBeGreaterThan(0.75)
-    disk.fault(`free ${256 * 1024 ** 2}`)
+    // Records may use the reserve of 256 MiB down to five eighths of it.
+    disk.fault(`free ${160 * 1024 ** 2}`)
     const { acknowledged, error } = await commitUntilRefused(client, 0)
     expect(error).toMatchObject({ code: 'FULL', message: expect.stringContaining('disk') })
     expect((await readAll(client, 'log')).length).toBe(acknowledged)

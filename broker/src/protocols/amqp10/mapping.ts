@@ -229,6 +229,8 @@ function split(properties: Uint8Array): Native {
   const headerEnd = keyEnd + native.readUInt16BE(1)
   const keptEnd = headerEnd + native.readUInt32BE(3)
   const bodyAt = keptEnd + (native[7] as number)
+  // A producer of Kafka can make them up.
+  if (bodyAt > native.length) throw new RangeError('the properties are cut off')
   return {
     dueAtMs: native.readDoubleBE(8),
     to: () => ({
