@@ -199,3 +199,8 @@ test.each([
   const isWanted = recordMatcher(source, { readable: (record) => record })
   expect(isWanted({ timestamp: 7, key: null, value: null, headers })).toBe(true)
 })
+
+test('CONTAINS has no wildcards, and gives up where LIKE does', () => {
+  expect(matches("a CONTAINS '%_!' AND b NOT CONTAINS '_'", { a: 'x%_!y', b: 'x' })).toBe(true)
+  expect(matches(`a NOT CONTAINS '${'a'.repeat(2_000)}b'`, { a: 'a'.repeat(100_000) })).toBe(false)
+})

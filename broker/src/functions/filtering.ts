@@ -38,11 +38,11 @@ type Evaluate = (properties: Properties) => SelectorValue
 const CHARACTERS_MAX = 4_096
 const DEPTH_MAX = 64
 const LIST_MAX = 256
-/** RocketMQ's operators. They are no keywords, since a property of JMS may have such a name. */
-const PARTS = new Map<string, 'includes' | 'startsWith' | 'endsWith'>([
-  ['CONTAINS', 'includes'],
-  ['STARTSWITH', 'startsWith'],
-  ['ENDSWITH', 'endsWith'],
+/** RocketMQ's operators, by the ends of the LIKE that they are. They are no keywords, since a property of JMS may have such a name. */
+const PARTS = new Map([
+  ['CONTAINS', ['%', '%']],
+  ['STARTSWITH', ['', '%']],
+  ['ENDSWITH', ['%', '']],
 ])
 
 /** Throws SelectorError. An empty text matches everything. */
@@ -226,15 +226,10 @@ class Parser {
 
   #part(left: Evaluate): Evaluate | undefined {
     const { kind, value: word } = this.#peek
-    const method = kind === 'name' ? PARTS.get(word.toUpperCase()) : undefined
-    if (method === undefined) return undefined
+    const ends = kind === 'name' ? PARTS.get(word.toUpperCase()) : undefined
+    if (ends === undefined) return undefined
     this.#at++
-    const part = this.#text()
-    return (properties) => {
-      const value = left(properties)
-      const text = value instanceof Untyped ? value.text : value
-      return typeof text === 'string' ? text[method](part) : undefined
-    }
+    return like(left, ends.join(this.#text().replaceAll(/[%_!]/g, '!$&')), '!')
   }
 
   #in(left: Evaluate): Evaluate {
@@ -260,12 +255,7 @@ class Parser {
     if (escapeBy !== undefined && [...escapeBy].length !== 1) {
       throw new SelectorError('ESCAPE takes one character', this.#peek.at)
     }
-    const parts = likeParts(pattern, escapeBy)
-    return (properties) => {
-      const value = left(properties)
-      const text = value instanceof Untyped ? value.text : value
-      return typeof text === 'string' ? isLike([...text], parts) : undefined
-    }
+    return like(left, pattern, escapeBy)
   }
 
   #text(): string {
@@ -316,6 +306,15 @@ class Parser {
       return inner
     }
     throw new SelectorError(kind === 'end' ? 'it ends too early' : `unexpected ${value}`, at)
+  }
+}
+
+function like(left: Evaluate, pattern: string, escapeBy: string | undefined): Evaluate {
+  const parts = likeParts(pattern, escapeBy)
+  return (properties) => {
+    const value = left(properties)
+    const text = value instanceof Untyped ? value.text : value
+    return typeof text === 'string' ? isLike([...text], parts) : undefined
   }
 }
 
