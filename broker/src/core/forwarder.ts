@@ -60,6 +60,12 @@ interface Entry extends PublishItem {
   readonly published: Pending
 }
 
+/** The destinations of one message at one broker. */
+interface ForNode {
+  readonly node: string
+  readonly destinations: Destination[]
+}
+
 /** Messages for one broker. */
 interface SendQueue {
   readonly node: string
@@ -114,7 +120,7 @@ export class Forwarder {
       return
     }
     const pending = this.#begin(message, more)
-    const byNode = new Map<string, Destination[]>(peers.map((peer) => [peer, []]))
+    const byNode = peers.map((node): ForNode => ({ node, destinations: [] }))
     for (const shard of shards) this.#place({ kind: 'sessions', shard, epoch: 0 }, pending, byNode)
     for (const shard of groups) this.#place({ kind: 'groups', shard, epoch: 0 }, pending, byNode)
     for (const { shard, log, isStream } of logs) {
@@ -133,7 +139,7 @@ export class Forwarder {
     if (retainedShard >= 0) {
       this.#place({ kind: 'retained', shard: retainedShard, epoch: 0 }, pending, byNode)
     }
-    for (const [node, destinations] of byNode) {
+    for (const { node, destinations } of byNode) {
       pending.remaining++
       const live = peers.includes(node)
       this.#enqueue(node, { published: pending, message: pending.message, live, destinations })
@@ -146,6 +152,7 @@ export class Forwarder {
    * is on its way to them from here that would come after it. Returns the others.
    */
   hold(message: Message, queues: readonly BoundQueue[]): readonly BoundQueue[] {
+    if (queues.length === 1) return this.#isHeld(message, queues[0] as BoundQueue) ? NONE : queues
     let left: BoundQueue[] | undefined
     for (const queue of queues) {
       if (this.#isHeld(message, queue)) continue
@@ -276,7 +283,7 @@ export class Forwarder {
   }
 
   /** Hands the message to a shard here, or notes it for the shard's owner. */
-  #place(place: Destination, pending: Pending, byNode: Map<string, Destination[]>): void {
+  #place(place: Destination, pending: Pending, byNode: ForNode[]): void {
     const flow = this.#flowOf(place)
     const target = targetOf(flow.shard, this.#options)
     if (target === undefined || pending.awaitsRoom || !flow.admits(target)) {
@@ -289,9 +296,7 @@ export class Forwarder {
       this.#append(target, { published: pending, place }, flow)
     } else {
       place.epoch = target.epoch
-      const destinations = byNode.get(target.node)
-      if (destinations === undefined) byNode.set(target.node, [place])
-      else destinations.push(place)
+      noteFor(byNode, target.node, place)
     }
   }
 
@@ -505,6 +510,13 @@ export class Forwarder {
 }
 
 const NONE: readonly never[] = []
+
+/** Brokers are few, so a list costs less than a map for each message. */
+function noteFor(byNode: ForNode[], node: string, place: Destination): void {
+  const known = byNode.find((one) => one.node === node)
+  if (known === undefined) byNode.push({ node, destinations: [place] })
+  else known.destinations.push(place)
+}
 
 function sizeOf(message: Message): number {
   return messageBytes(message) + MESSAGE_BYTES

@@ -5,6 +5,7 @@
 import type { NewRecord, RecordHeader, StoredRecord } from '@robust/storage-adapters'
 import { type Message, MOVE_TOKEN, type QoS } from './message.ts'
 import { unqualified } from './tenants.ts'
+import { textOf, utf8 } from './text-bytes.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -28,7 +29,7 @@ export function toKeyedRecord(message: Message, shared: readonly RecordHeader[] 
   const key = shared.findLast(([name]) => name === KEY)?.[1] ?? utf8(unqualified(message.address))
   // The record has the token as its id already.
   const isToken = ([name, value]: RecordHeader): boolean =>
-    name === MESSAGE_ID && message.token !== '' && text(value) === message.token
+    name === MESSAGE_ID && message.token !== '' && textOf(value) === message.token
   const foreign = shared.filter((one) => one[0] !== KEY && isForeign(one[0]) && !isToken(one))
   if (message.token !== '' && foreign.some(([name]) => name === MESSAGE_ID)) {
     // Its own id counts; the token is the last header.
@@ -118,12 +119,14 @@ export function toRecord(message: Message, identifiers: readonly number[] = []):
 }
 
 function namedRecord(message: Message, address: string, publisher: string) {
-  const headers: RecordHeader[] = [
-    known(addresses, 'address', address),
-    DELIVERIES[message.qos | (message.retain ? 4 : 0)] as RecordHeader,
-    [propertiesOf(message.protocol), message.properties],
-  ]
-  if (publisher !== '') headers.push(known(publishers, 'publisher', publisher))
+  const to = known(addresses, 'address', address)
+  const delivery = DELIVERIES[message.qos | (message.retain ? 4 : 0)] as RecordHeader
+  const properties: RecordHeader = [propertiesOf(message.protocol), message.properties]
+  // `push` would leave room for sixteen more.
+  const headers =
+    publisher === ''
+      ? [to, delivery, properties]
+      : [to, delivery, properties, known(publishers, 'publisher', publisher)]
   if (message.expiresAtMs !== 0) headers.push(['expires-at', utf8(String(message.expiresAtMs))])
   if (message.token !== '') headers.push(['message-id', utf8(message.token)])
   return { timestamp: message.timestampMs, key: null, value: message.payload, headers }
@@ -151,15 +154,15 @@ export function fromRecord(record: StoredRecord, copy = copyOf): InboxEntry {
   }
   const identifiers: number[] = []
   for (const [name, value] of record.headers) {
-    if (name === 'address') message.address = text(value)
+    if (name === 'address') message.address = textOf(value)
     else if (name === 'delivery') {
       const bits = value[0] ?? 0
       message.qos = (bits & 3) as QoS
       message.retain = (bits & 4) !== 0
-    } else if (name === 'publisher') message.publisher = text(value)
-    else if (name === 'expires-at') message.expiresAtMs = Number(text(value))
-    else if (name === 'message-id') message.token = text(value)
-    else if (name === 'subscription') identifiers.push(Number(text(value)))
+    } else if (name === 'publisher') message.publisher = textOf(value)
+    else if (name === 'expires-at') message.expiresAtMs = Number(textOf(value))
+    else if (name === 'message-id') message.token = textOf(value)
+    else if (name === 'subscription') identifiers.push(Number(textOf(value)))
     else if (name.endsWith(PROPERTIES)) {
       message.protocol = name.slice(0, -PROPERTIES.length)
       message.properties = copy(value)
@@ -191,13 +194,6 @@ export function protocolOfProperties(header: string): string | undefined {
   return header.endsWith(PROPERTIES) ? header.slice(0, -PROPERTIES.length) : undefined
 }
 
-/** A name that lost its leading U+FEFF would be another name. */
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
-
-function utf8(value: string): Uint8Array {
-  return Buffer.from(value)
-}
-
 const KNOWN_TEXTS_MAX = 1_024
 const KNOWN_TEXT_LENGTH_MAX = 256
 const addresses = new Map<string, RecordHeader>()
@@ -213,10 +209,6 @@ function known(headers: Map<string, RecordHeader>, name: string, value: string):
     headers.set(value, header)
   }
   return header
-}
-
-function text(value: Uint8Array): string {
-  return decoder.decode(value)
 }
 
 function copyOf(value: Uint8Array): Uint8Array {

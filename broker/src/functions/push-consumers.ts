@@ -173,8 +173,7 @@ export class PushConsumers {
     { node, nodeEpoch }: Pick<ConsumeRequest, 'node' | 'nodeEpoch'>,
     { level, offset }: ReceiptHandle,
   ): boolean {
-    const { lanes } = this.#options.queue.store
-    const entry = lanes.find((lane) => lane.level === level)?.entries.get(offset)
+    const entry = this.#options.queue.store.findLane(level)?.entries.get(offset)
     const isIts = entry?.consumer?.startsWith(`${node}/${nodeEpoch}/`) === true
     return entry?.state === 'leased' && !isIts
   }

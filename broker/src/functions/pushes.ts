@@ -86,10 +86,12 @@ export class Pushes {
     const [peers, ...others] = this.#options.consumers.peers()
     const { singleConsumer, inFlightMax, dispatch } = store.policy
     if (peers === undefined || others.length > 0 || singleConsumer || peers.matches) return
+    const choose = (record: NewRecord) => peers.choose(dispatch, record)
+    const { nowMs } = store
     for (let pushed = 0; pushed < PUSHED_AT_ONCE && peers.isWilling; pushed++) {
       const picked = store.leased < inFlightMax ? picker.nextNow() : undefined
       if (picked === undefined) return
-      this.#give(picked, (record) => peers.choose(dispatch, record))
+      this.#give(picked, choose, nowMs)
     }
   }
 
@@ -125,11 +127,11 @@ export class Pushes {
     const picked = await picker.next({ receiver: {}, matches, group: undefined })
     if (picked === undefined || this.#options.isStopped()) return false
     if (!isFree(store, picked)) return true
-    this.#give(picked, choose)
+    this.#give(picked, choose, store.nowMs)
     return true
   }
 
-  #give(picked: Picked, choose: (record: NewRecord) => Consumer | undefined): void {
+  #give(picked: Picked, choose: (record: NewRecord) => Consumer | undefined, nowMs: number): void {
     const { store } = this.#options
     const { entry, record } = picked
     const { stickyGroups } = store.policy
@@ -147,7 +149,7 @@ export class Pushes {
       return
     }
     if (stickyGroups && entry.group !== '') this.#noteGroup(consumer, picked)
-    this.#pushTo(consumer, picked)
+    this.#pushTo(consumer, picked, nowMs)
   }
 
   #noteGroup(consumer: Consumer, { entry, record }: Picked): void {
@@ -167,17 +169,17 @@ export class Pushes {
       const record = await store.lane(entry.level).record(entry.offset)
       if (!isFree(store, { entry })) continue
       if (record === undefined) store.makeReady(entry)
-      else if (this.#ifWilling(consumer)) this.#pushTo(consumer, { entry, record })
+      else if (this.#ifWilling(consumer)) this.#pushTo(consumer, { entry, record }, store.nowMs)
       else if (this.#groups.ownerOf(entry.group) === consumer) this.#groups.wait(consumer, entry)
       else store.makeReady(entry)
     }
   }
 
-  #pushTo(consumer: Consumer, picked: Picked): void {
+  #pushTo(consumer: Consumer, picked: Picked, nowMs: number): void {
     const { store } = this.#options
     const { entry } = picked
     const lease = this.#options.newLease()
-    const fromMs = dueTimeOf(picked.record, store.nowMs)
+    const fromMs = dueTimeOf(picked.record, nowMs)
     this.#options.consumers.give(consumer, entry)
     store.lease(entry, {
       lease,
@@ -189,7 +191,7 @@ export class Pushes {
     })
     const received = this.#options.received(picked)
     const isKnown = store.isKnownGiven(entry)
-    if (isKnown && fromMs <= store.nowMs && consumer.waiting.length === 0) {
+    if (isKnown && fromMs <= nowMs && consumer.waiting.length === 0) {
       consumer.push(received)
       return
     }

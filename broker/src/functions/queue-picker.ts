@@ -300,9 +300,10 @@ export class QueuePicker {
   /** True: the message has expired or was tried too often, and is let go. */
   dismissed(entry: Entry): boolean {
     const { store, dismiss } = this.#options
-    const { deliveriesMax } = store.policy
-    const expired = isExpired(endOf(entry, store.policy), store.nowMs)
-    if (!expired && (deliveriesMax === undefined || entry.deliveries < deliveriesMax)) return false
+    const { policy } = store
+    const endMs = endOf(entry, policy)
+    const expired = endMs > 0 && isExpired(endMs, store.nowMs)
+    if (!expired && entry.deliveries < (policy.deliveriesMax ?? Infinity)) return false
     store.batch(() => dismiss(entry, expired ? 'expired' : 'deliveries'))
     return true
   }

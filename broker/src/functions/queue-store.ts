@@ -314,9 +314,19 @@ export class QueueStore {
     return earliest === Infinity ? undefined : earliest
   }
 
+  /** Undefined: the queue has had no message of that priority. */
+  findLane(level: number): PriorityLog | undefined {
+    const lanes = this.#lanes
+    // Every message comes by here many times, and this loop is short enough for V8 to inline.
+    for (let at = 0; at < lanes.length; at++) if (lanes[at]?.level === level) return lanes[at]
+    return undefined
+  }
+
   lane(level: number): PriorityLog {
-    const known = this.#lanes.find((lane) => lane.level === level)
-    if (known !== undefined) return known
+    return this.findLane(level) ?? this.#addLane(level)
+  }
+
+  #addLane(level: number): PriorityLog {
     const { writer, storage, memory } = this.#options
     const lane = new PriorityLog({ level, keys: this.keys, writer, storage, memory })
     this.#lanes.push(lane)
@@ -360,7 +370,7 @@ export class QueueStore {
     }
     this.#isStored = true
     writer.batch(() => {
-      writer.beforeCommit(this, () => this.#flush())
+      writer.beforeCommit(this, this.#flush)
       change()
     })
     if (done !== undefined) writer.onCommit(done)
@@ -378,7 +388,7 @@ export class QueueStore {
     }
   }
 
-  #flush(): Operation[] {
+  readonly #flush = (): Operation[] => {
     if (this.#discarded) return []
     // The sizes of messages that an owner before has given out are not always known.
     if (this.length + this.#leased + this.delayed + this.leaving.size === 0) {
@@ -495,7 +505,7 @@ export class QueueStore {
     })
     this.#bytes += bytes
     this.#bodyBytes += entry.bodyBytes
-    this.expiring.note(record, entry)
+    if (entry.expiresAtMs > 0) this.expiring.note(record, entry)
     this.onReady(lane, entry)
     return true
   }
@@ -535,9 +545,7 @@ export class QueueStore {
   /** It is in memory only: no change of it needs a transaction. */
   isHeld({ level, offset }: Pick<ReceiptHandle, 'level' | 'offset'>): boolean {
     if (offset < BESIDE_LOG) return false
-    return (
-      this.#lanes.find((lane) => lane.level === level)?.entries.get(offset)?.record !== undefined
-    )
+    return this.findLane(level)?.entries.get(offset)?.record !== undefined
   }
 
   /** Within a transaction. It is seen from the commit on. */

@@ -19,7 +19,7 @@ import {
   withHeaders,
 } from '../core/queues/headers.ts'
 import type { QueueCounts } from '../core/queues/hosted-queues.ts'
-import { tellsOfOverflow } from '../core/queues/queue-policy.ts'
+import { type QueuePolicy, tellsOfOverflow } from '../core/queues/queue-policy.ts'
 import type {
   DefineRequest,
   Delayed,
@@ -38,13 +38,14 @@ import type {
 import { BESIDE_LOG, isNewerLease, type ReceiptHandle, sameLease } from '../core/queues/receipt.ts'
 import type { Stamp } from '../core/queues/stamps.ts'
 import type { AppendOutcome, CommitOutcome } from '../core/shard-writer.ts'
+import { utf8 } from '../core/text-bytes.ts'
 import type { Consumer } from './consumer.ts'
 import { deduplicationKey, transactionKey } from './deduplication.ts'
 import { type Departed, Departures, type Forward, type RouteLetter } from './departures.ts'
 import { AHEAD_MS, AHEAD_MS_MAX, TOGETHER_MS } from './due-time.ts'
 import { compareEntries, Entry, type LeavingReason } from './entry.ts'
 import { expiresAtMs } from './expiry.ts'
-import { admission, mustDropHead, type QueueSize } from './limits.ts'
+import { admission, isLimited, mustDropHead, type QueueSize } from './limits.ts'
 import { levelOf } from './priority.ts'
 import type { PriorityLog } from './priority-log.ts'
 import { bounded } from './queue-keys.ts'
@@ -312,14 +313,18 @@ export class Queue {
     if (!store.wants(record)) return true
     if (deduplicationKey(policy, record) !== undefined) return false
     if (headerOf(record, HEADER.deliverAt) !== undefined) return false
-    if (admission(policy, this.size, { length: 1, bytes: bodyBytesOf(record) }) !== 'admit')
-      return false
+    if (this.#admission(policy, record) !== 'admit') return false
     if (!store.hold(record, levelOf(policy, numberHeader(record, HEADER.priority)))) return false
     this.counts.sent++
     this.receivers.run()
     // No commit follows that would wake the queue.
-    if (mustDropHead(policy, this.size)) this.#wakeSoon()
+    if (isLimited(policy) && mustDropHead(policy, this.size)) this.#wakeSoon()
     return true
+  }
+
+  #admission(policy: QueuePolicy, record: NewRecord): ReturnType<typeof admission> {
+    if (!isLimited(policy)) return 'admit'
+    return admission(policy, this.size, { length: 1, bytes: bodyBytesOf(record) })
   }
 
   /** Resolves when what `run` changes is stored. */
@@ -398,7 +403,7 @@ export class Queue {
   /** The message of a receipt, unless somebody got it since. Rejects with a StorageError. */
   async find(receipt: ReceiptHandle): Promise<Entry | undefined> {
     const { store } = this
-    const lane = store.lanes.find(({ level }) => level === receipt.level)
+    const lane = store.findLane(receipt.level)
     if (receipt.queueId !== this.id || lane === undefined) return undefined
     const known = lane.entries.get(receipt.offset)
     const entry = known ?? (await store.enterAhead(lane, receipt.offset))?.entry
@@ -532,8 +537,7 @@ export class Queue {
       const { sentAt: _, ...first } = seen
       return { kind: 'duplicate', ...first }
     }
-    const bytes = bodyBytesOf(record)
-    const verdict = admission(policy, this.size, { length: 1, bytes })
+    const verdict = this.#admission(policy, record)
     if (verdict === 'reject' && !isPromised) return { kind: 'full' }
     const sequence = store.nextSequence()
     const own = textHeader(record, HEADER.messageId)
@@ -544,21 +548,22 @@ export class Queue {
       store.write(store.deduplication.remember(key.id, seen, nowMs + key.ms))
     }
     const named =
-      own === undefined ? withHeader(record, [HEADER.messageId, Buffer.from(messageId)]) : record
+      own === undefined ? withHeader(record, [HEADER.messageId, utf8(messageId)]) : record
     const stored =
       policy.order === 'group' ? withHeaders(named, { [HEADER.sequence]: String(sequence) }) : named
     const handle = this.#store(
       stored,
       verdict === 'dead-letter' && !(isPromised && tellsOfOverflow(policy)),
+      nowMs,
     )
     this.counts.sent++
     return { kind: 'stored', messageId, sequence, handle }
   }
 
   /** Returns what it can be cancelled by while it waits for its time. */
-  #store(record: NewRecord, isOverflow: boolean): string {
+  #store(record: NewRecord, isOverflow: boolean, nowMs: number): string {
     const { store } = this
-    const { policy, nowMs } = store
+    const { policy } = store
     const ownAtMs = numberHeader(record, HEADER.deliverAt)
     const isInTurn = ownAtMs === undefined && policy.order === 'group'
     // A delay that was made shorter must not let a message pass those that wait.
@@ -798,7 +803,7 @@ export class Queue {
 
   /** A message that was only in the memory of an owner before is nobody else's. */
   #isOvertaken({ queueId, level, offset, lease }: ReceiptHandle): boolean {
-    const lane = this.store.lanes.find((one) => one.level === level)
+    const lane = this.store.findLane(level)
     if (queueId !== this.id || lane === undefined) return false
     const entry = lane.entries.get(offset)
     if (entry === undefined) {
@@ -844,10 +849,9 @@ export class Queue {
 
   /** Messages that an owner before gave out, and that would count against the limit for good if they went unread. */
   #unsizedOf(settlements: readonly Settlement[]): readonly ReceiptHandle[] {
-    const { policy, lanes } = this.store
-    if (policy.bytesMax === undefined) return []
+    if (this.store.policy.bytesMax === undefined) return []
     return settlements.flatMap(({ receipt, action }) => {
-      const lane = lanes.find(({ level }) => level === receipt.level)
+      const lane = this.store.findLane(receipt.level)
       const isEnd = action.kind === 'acknowledge' || action.kind === 'reject'
       return isEnd && lane?.entries.has(receipt.offset) === false ? [receipt] : []
     })
@@ -860,7 +864,7 @@ export class Queue {
     const records = new Map<Settlement, NewRecord>()
     for (const settlement of settlements) {
       const { receipt, action } = settlement
-      const lane = this.store.lanes.find(({ level }) => level === receipt.level)
+      const lane = this.store.findLane(receipt.level)
       const record = 'headers' in action && (await lane?.record(receipt.offset))
       if (record) records.set(settlement, record)
     }
@@ -871,7 +875,7 @@ export class Queue {
   settleOne({ receipt, action }: Settlement, record?: NewRecord): SettlementOutcome {
     const { store } = this
     if (receipt.queueId !== this.id) return 'gone'
-    const lane = store.lanes.find(({ level }) => level === receipt.level)
+    const lane = store.findLane(receipt.level)
     if (lane === undefined) return 'gone'
     const entry = lane.entries.get(receipt.offset)
     const isIn = receipt.offset < lane.end || receipt.offset >= BESIDE_LOG
@@ -902,8 +906,8 @@ export class Queue {
     if (entry.state === 'leaving') return 'gone'
     if (!isLast) return 'stale'
     const isLeased = entry.state === 'leased'
-    const isHeld = isLeased && entry.untilMs > store.nowMs
-    if (action.kind === 'acknowledge' && action.heldOnly === true && !isHeld) return 'stale'
+    const needsLease = action.kind === 'acknowledge' && action.heldOnly === true
+    if (needsLease && !(isLeased && entry.untilMs > store.nowMs)) return 'stale'
     if (action.kind !== 'extend') this.receivers.release(entry)
     const whole = entry.record ?? record
     if (isLeased && whole !== undefined && 'headers' in action && action.headers !== undefined) {

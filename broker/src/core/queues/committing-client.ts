@@ -4,6 +4,7 @@ import type { Routing } from '../exchanges/exchanges.ts'
 import { type Message, MOVE_TOKEN, withAddress } from '../message.ts'
 import { toRecord } from '../record.ts'
 import type { Router } from '../router.ts'
+import { utf8 } from '../text-bytes.ts'
 import { type CommitPlan, encodePlan, fits } from './commit-plan.ts'
 import type { CommitRequest, CommitResult, Committing } from './committing.ts'
 import { HEADER, textHeader, withHeader, withHeaders } from './headers.ts'
@@ -68,7 +69,7 @@ export class CommittingClient implements Committing {
       const [address = ''] = routing.addresses
       const own = this.#options.recordOf(withAddress(message, address))
       // An owner of the version before knows a repeated transaction only by the names of its messages.
-      const record = withHeader(own, [HEADER.movedFrom, Buffer.from(`${id}/${at}`)])
+      const record = withHeader(own, [HEADER.movedFrom, utf8(`${id}/${at}`)])
       for (const { queue, delayMs = 0 } of this.#queuesOf(routing)) {
         listIn(sends, queue).push(this.#recordFor(queue, record, delayMs))
       }
@@ -132,8 +133,8 @@ export class CommittingClient implements Committing {
   }
 
   #queuesOf({ queues, addresses }: Routing) {
+    if (addresses.length === 0 && queues.length === 1 && !queues[0]?.isStream) return queues
     const own = queues.filter(({ isStream }) => isStream !== true)
-    if (addresses.length === 0 && own.length === 1) return own
     const found = new Map(own.map((bound) => [bound.queue, bound]))
     for (const address of addresses) {
       for (const bound of this.#options.router.routeWith([], address).queues) {
@@ -146,8 +147,8 @@ export class CommittingClient implements Committing {
   /** Makes the record that the owner would store of a published message. */
   #recordFor(queue: string, record: NewRecord, delayMs: number): NewRecord {
     const isOrdered = this.#options.table.knownOf(queue)?.policy.order === 'group'
-    const group = textHeader(record, HEADER.group) ?? textHeader(record, HEADER.address)
     if (!isOrdered && delayMs === 0) return record
+    const group = textHeader(record, HEADER.group) ?? textHeader(record, HEADER.address)
     return withHeaders(record, {
       ...(isOrdered && { [HEADER.group]: group }),
       ...(delayMs > 0 && { [HEADER.deliverAt]: String(record.timestamp + delayMs) }),

@@ -1,6 +1,7 @@
 /** Headers that every protocol understands, as a queue reads them. Names are in ARCHITECTURE.md. */
 import type { NewRecord, RecordHeader } from '@robust/storage-adapters'
 import { isForeign } from '../record.ts'
+import { numberOf, textOf, utf8 } from '../text-bytes.ts'
 
 export const HEADER = {
   address: 'address',
@@ -52,7 +53,7 @@ export function headerOf({ headers }: WithHeaders, name: string): Uint8Array | u
 
 export function textHeader(record: WithHeaders, name: string): string | undefined {
   const value = headerOf(record, name)
-  return value && decoder.decode(value)
+  return value && textOf(value)
 }
 
 /** Undefined: the protocol that published it has no exchanges, or is the one that reads it. */
@@ -66,8 +67,9 @@ export function publishedPlaceOf(
 
 /** Undefined when it is absent or no number. */
 export function numberHeader(record: WithHeaders, name: string): number | undefined {
-  const text = textHeader(record, name)
-  const value = text === undefined || text === '' ? Number.NaN : Number(text)
+  const bytes = headerOf(record, name)
+  if (bytes === undefined) return undefined
+  const value = numberOf(bytes)
   return Number.isFinite(value) ? value : undefined
 }
 
@@ -79,7 +81,7 @@ export function withHeaders<R extends NewRecord>(
   const headers = record.headers.filter((header) => !Object.hasOwn(changes, header[0]))
   for (const name in changes) {
     const value = changes[name]
-    if (value !== undefined) headers.push([name, Buffer.from(value)])
+    if (value !== undefined) headers.push([name, utf8(value)])
   }
   return { ...record, headers }
 }
@@ -87,9 +89,17 @@ export function withHeaders<R extends NewRecord>(
 /** A cheaper `withHeaders`, for one header. */
 export function withHeader(record: NewRecord, header: RecordHeader): NewRecord {
   const { timestamp, key, value } = record
-  const headers = record.headers.filter((other) => other[0] !== header[0])
-  headers.push(header)
-  return { timestamp, key, value, headers }
+  const others =
+    headerOf(record, header[0]) === undefined
+      ? record
+      : withHeaders(record, { [header[0]]: undefined })
+  // `push` would leave room for sixteen more in every record that a queue keeps.
+  return {
+    timestamp,
+    key,
+    value,
+    headers: others.headers.toSpliced(others.headers.length, 0, header),
+  }
 }
 
 /**
@@ -117,6 +127,3 @@ export function recordBytes({ key, value, headers }: NewRecord): number {
 export function bodyBytesOf({ value }: NewRecord): number {
   return value?.length ?? 0
 }
-
-/** A name that lost its leading U+FEFF would be another name. */
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
