@@ -213,6 +213,7 @@ export class ReceivingLink extends TakingLink {
   #repeated: RepeatedMessages | undefined
   /** Messages that wait for a queue to be made, and those behind them. */
   #turn: Promise<void> | undefined
+  readonly #slow = (ms: number): void => this.session.endpoint.transport.pauseReading(ms)
 
   protected async open(): Promise<Omit<CompositeOf<'attach'>, 'name'>> {
     const { endpoint } = this.session
@@ -253,11 +254,14 @@ export class ReceivingLink extends TakingLink {
     }
     this.underWay++
     endpoint.owe(message.length)
-    const publish = () => this.#publish(underWay, message)
-    const turn = this.#turn === undefined ? publish() : this.#turn.then(publish)
-    if (turn === undefined) return
+    const turn =
+      this.#turn?.then(() => this.#publish(underWay, message)) ?? this.#publish(underWay, message)
+    if (turn !== undefined) this.#waitFor(turn, txnId)
+  }
+
+  #waitFor(turn: Promise<void>, txnId: Buffer | undefined): void {
     this.#turn = turn
-    const turns = endpoint.transactions.get(txnId)?.turns.add(turn)
+    const turns = this.session.endpoint.transactions.get(txnId)?.turns.add(turn)
     void turn.then(() => {
       turns?.delete(turn)
       if (this.#turn === turn) this.#turn = undefined
@@ -331,7 +335,7 @@ export class ReceivingLink extends TakingLink {
     const sinceMs = services.clock.nowMs()
     const confirm: PublishConfirm = {
       refusable: true,
-      slow: (ms) => endpoint.transport.pauseReading(ms),
+      slow: this.#slow,
       settle: (outcome) => {
         services.publishLatency.record(services.clock.nowMs() - sinceMs)
         this.#settled(underWay, STATES[outcome])

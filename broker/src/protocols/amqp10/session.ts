@@ -311,6 +311,7 @@ export class Session {
       }
       length -= partBytes
     } while (length > 0)
+    transport.outbox.flushEarly()
     this.endpoint.sent()
     return true
   }

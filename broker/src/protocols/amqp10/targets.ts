@@ -118,7 +118,7 @@ export function route(endpoint: Endpoint, node: Node, sent: SentMessage): Routed
   for (const routingKey of copies) checkWrite(endpoint, { exchange: to.exchange, routingKey })
   const request = {
     exchange: to.exchange,
-    routingKeys: [to.routingKey, ...copies],
+    routingKeys: copies.length === 0 ? [to.routingKey] : [to.routingKey, ...copies],
     headers: () => routedBy(sent.annotations, sent.applicationProperties),
   }
   const routing = services.exchanges.route(request, tenant)

@@ -11,6 +11,7 @@ const ARENA_BYTES = 256 * 1024
 /** Up to here pieces are copied together; above, the socket writes them as they are. */
 const JOIN_BYTES_MAX = 64 * 1024
 const SMALL_BYTES = 512
+const EARLY_BYTES = 48 * 1024
 
 class Arena {
   buffer = Buffer.allocUnsafeSlow(ARENA_BYTES)
@@ -151,6 +152,11 @@ export class Outbox {
   close(): void {
     this.#closed = true
     this.#clear()
+  }
+
+  /** Writes a long run of packets before the turn ends, so that the client works on them while the rest is made. */
+  flushEarly(): void {
+    if (this.#queued >= EARLY_BYTES && this.#socket.writableLength === 0) this.flush()
   }
 
   flush(): void {

@@ -32,58 +32,61 @@ const NOWHERE: Span = { start: 0, end: 0 }
 
 /** Throws DecodeError; `isDisorder` tells one that `inOrder` repairs. */
 export function sectionsOf(message: Buffer): Sections {
-  /** By the code of the section, counted from the header's. */
-  const found = new Array<Span | undefined>(Section.footer - Section.header + 1)
-  const spanOf = (code: number) => found[code - Section.header]
-  const reader = new ByteReader(message)
-  let body: Span | undefined
-  let bodies = 0
-  let kind = 0
   try {
-    while (reader.remaining > 0) {
-      const start = reader.position
-      const code = readDescriptor(reader)
-      const isBody = code >= Section.data && code <= Section.value
-      if (code < Section.header || code > Section.footer) {
-        throw new DecodeError('a message has a section that nobody knows')
-      }
-      if (code < kind) throw new DisorderError('sections in disorder')
-      kind = code
-      countValues(reader, 1)
-      skipValue(reader)
-      const span = { start, end: reader.position }
-      if (isBody) {
-        bodies++
-        body = { start: body?.start ?? start, end: span.end }
-      } else found[code - Section.header] = span
-    }
+    return readSections(new ByteReader(message))
   } catch (error) {
     if (error instanceof ShortInputError) throw new DecodeError('a section is cut off')
     throw error
   }
-  const start = (spanOf(Section.deliveryAnnotations) ?? spanOf(Section.header) ?? NOWHERE).end
-  const end = (body ?? spanOf(Section.footer))?.start ?? message.length
-  const plain = body && bodies === 1 ? contentOf(message, body) : undefined
-  return {
-    header: spanOf(Section.header),
-    messageAnnotations: spanOf(Section.messageAnnotations),
-    properties: spanOf(Section.properties),
-    applicationProperties: spanOf(Section.applicationProperties),
-    kept: { start, end },
-    payload: plain ?? body ?? { start: end, end },
-  }
 }
 
-/** The bytes of a text or of binary data within a body, none for null; undefined: it is something else. */
-function contentOf(message: Buffer, { start, end }: Span): Span | undefined {
-  const reader = new ByteReader(message)
-  reader.position = start
-  readDescriptor(reader)
-  const code = reader.uint8()
-  if (code === 0x40) return { start: end, end }
-  if (code === 0xa0 || code === 0xa1) return { start: reader.position + 1, end }
-  if (code === 0xb0 || code === 0xb1) return { start: reader.position + 4, end }
-  return undefined
+function readSections(reader: ByteReader): Sections {
+  const kept = { start: 0, end: reader.end }
+  const found: { -readonly [Name in keyof Sections]: Sections[Name] } = {
+    header: undefined,
+    messageAnnotations: undefined,
+    properties: undefined,
+    applicationProperties: undefined,
+    kept,
+    payload: NOWHERE,
+  }
+  for (let code = 0; reader.remaining > 0; ) {
+    const start = reader.position
+    code = readSectionCode(reader, code)
+    const valueAt = reader.position
+    skipValue(reader)
+    const end = reader.position
+    if (code <= Section.deliveryAnnotations) kept.start = end
+    if (code === Section.header) found.header = { start, end }
+    else if (code === Section.messageAnnotations) found.messageAnnotations = { start, end }
+    else if (code === Section.properties) found.properties = { start, end }
+    else if (code === Section.applicationProperties) found.applicationProperties = { start, end }
+    if (code < Section.data) continue
+    const isFirst = found.payload === NOWHERE
+    if (isFirst) kept.end = start
+    if (code === Section.footer) continue
+    found.payload = { start: isFirst ? (contentAt(reader.bytes, valueAt) ?? start) : kept.end, end }
+  }
+  if (found.payload === NOWHERE) found.payload = { start: kept.end, end: kept.end }
+  return found
+}
+
+function readSectionCode(reader: ByteReader, codeBefore: number): number {
+  const code = readDescriptor(reader)
+  if (code < Section.header || code > Section.footer) {
+    throw new DecodeError('a message has a section that nobody knows')
+  }
+  if (code < codeBefore) throw new DisorderError('sections in disorder')
+  countValues(reader, 1)
+  return code
+}
+
+/** The first byte of a text or of binary data, or the end of a null; undefined: the value is something else. */
+function contentAt(message: Buffer, valueAt: number): number | undefined {
+  const code = message[valueAt]
+  if (code === 0x40) return valueAt + 1
+  if (code === 0xa0 || code === 0xa1) return valueAt + 2
+  return code === 0xb0 || code === 0xb1 ? valueAt + 5 : undefined
 }
 
 export function isDisorder(error: unknown): boolean {
