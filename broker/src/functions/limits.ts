@@ -20,10 +20,6 @@ export function admission(
   return limits.overflow === 'reject' ? 'reject' : 'dead-letter'
 }
 
-export function isLimited({ lengthMax, bytesMax }: Limits): boolean {
-  return lengthMax !== undefined || bytesMax !== undefined
-}
-
 /** Whether the oldest message must go. */
 export function mustDropHead(limits: Limits, size: QueueSize): boolean {
   return limits.overflow === 'drop-head' && isOver(limits, size)

@@ -19,7 +19,7 @@ import {
   withHeaders,
 } from '../core/queues/headers.ts'
 import type { QueueCounts } from '../core/queues/hosted-queues.ts'
-import { type QueuePolicy, tellsOfOverflow } from '../core/queues/queue-policy.ts'
+import { isLimited, type QueuePolicy, tellsOfOverflow } from '../core/queues/queue-policy.ts'
 import type {
   DefineRequest,
   Delayed,
@@ -45,7 +45,7 @@ import { type Departed, Departures, type Forward, type RouteLetter } from './dep
 import { AHEAD_MS, AHEAD_MS_MAX, TOGETHER_MS } from './due-time.ts'
 import { compareEntries, Entry, type LeavingReason } from './entry.ts'
 import { expiresAtMs } from './expiry.ts'
-import { admission, isLimited, mustDropHead, type QueueSize } from './limits.ts'
+import { admission, mustDropHead, type QueueSize } from './limits.ts'
 import { levelOf } from './priority.ts'
 import type { PriorityLog } from './priority-log.ts'
 import { bounded } from './queue-keys.ts'

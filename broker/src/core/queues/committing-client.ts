@@ -8,7 +8,7 @@ import { utf8 } from '../text-bytes.ts'
 import { type CommitPlan, encodePlan, fits } from './commit-plan.ts'
 import type { CommitRequest, CommitResult, Committing } from './committing.ts'
 import { HEADER, textHeader, withHeader, withHeaders } from './headers.ts'
-import { tellsOfOverflow } from './queue-policy.ts'
+import { isLimited, tellsOfOverflow } from './queue-policy.ts'
 import type { QueueReply, QueueRequest, Received } from './queue-requests.ts'
 import { knownAtOf, type QueueTable } from './queue-table.ts'
 import type { SettlementAction } from './receipt.ts'
@@ -103,10 +103,11 @@ export class CommittingClient implements Committing {
       decidedBy: [...settlements.keys()].find(
         (queue) => this.#options.table.definitionOf(queue) !== undefined,
       ),
-      sends: Array.from(sends, ([queue, records]) => {
-        const isLimited = this.#isLimited(queue)
-        return { queue, records, ...(isLimited && { isLimited }) }
-      }),
+      sends: Array.from(sends, ([queue, records]) => ({
+        queue,
+        records,
+        ...(this.#isLimited(queue) && { isLimited: true }),
+      })),
       settlements: Array.from(settlements, ([queue, some]) => ({ queue, settlements: some })),
       published,
     }
@@ -116,7 +117,7 @@ export class CommittingClient implements Committing {
   #isLimited(queue: string): boolean {
     const policy = this.#options.table.definitionOf(queue)?.policy
     if (policy === undefined) return false
-    return (policy.lengthMax ?? policy.bytesMax) !== undefined && tellsOfOverflow(policy)
+    return isLimited(policy) && tellsOfOverflow(policy)
   }
 
   /** They are in the plan, so a stream knows a message whichever broker carries the plan out again. */

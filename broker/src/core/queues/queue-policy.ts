@@ -119,3 +119,7 @@ export function tellsOfOverflow({
   if (overflow !== 'dead-letter') return overflow === 'reject'
   return deadLetterExchange !== undefined || deadLetterQueue === undefined
 }
+
+export function isLimited({ lengthMax, bytesMax }: QueuePolicy): boolean {
+  return lengthMax !== undefined || bytesMax !== undefined
+}

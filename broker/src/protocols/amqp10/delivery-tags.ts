@@ -11,25 +11,13 @@ const TAG_BYTES = 7 + 1 + 6 + 6 + 6
 export function tagOf({ receipt }: Pick<Received, 'receipt'>): Buffer {
   const { queueId, level, offset, lease } = receipt
   const tag = Buffer.allocUnsafe(TAG_BYTES)
-  const high = Math.floor(queueId / 2 ** 48)
-  tag[0] = high
-  writeUint48(tag, 1, queueId - high * 2 ** 48)
+  tag[0] = Math.floor(queueId / 2 ** 48)
+  tag.writeUIntBE(queueId % 2 ** 48, 1, 6)
   tag[7] = level
-  writeUint48(tag, 8, offset)
-  writeUint48(tag, 14, lease.epoch)
-  writeUint48(tag, 20, lease.number)
+  tag.writeUIntBE(offset, 8, 6)
+  tag.writeUIntBE(lease.epoch, 14, 6)
+  tag.writeUIntBE(lease.number, 20, 6)
   return tag
-}
-
-/** Node's `writeUIntBE` spends most of its time on checks. */
-function writeUint48(tag: Buffer, at: number, value: number): void {
-  const high = value / 2 ** 32
-  tag[at] = high >>> 8
-  tag[at + 1] = high
-  tag[at + 2] = value >>> 24
-  tag[at + 3] = value >>> 16
-  tag[at + 4] = value >>> 8
-  tag[at + 5] = value
 }
 
 /** Undefined: no broker has given the tag. */
