@@ -12,7 +12,7 @@ import { open } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { writeWhole } from './replaced-file.ts'
+import { unfinishedFiles, writeWhole } from './replaced-file.ts'
 
 vi.mock('node:fs/promises', async (original) => ({ ...(await original<object>()), open: vi.fn() }))
 vi.mock('node:fs', async (original) => ({ ...(await original<object>()), writeSync: vi.fn() }))
@@ -73,4 +73,12 @@ test.each([10, 300_000])('the old file stays when %i bytes cannot be written', a
   const written = writeWhole(path, (append) => append(Buffer.alloc(size)))
   await expect(written).rejects.toThrow('cannot be written')
   expect([readdirSync(folder), readFileSync(path, 'utf8')]).toEqual([['file'], 'old'])
+})
+
+test('a partial file is found until it has its name, and then its folder is synced', async () => {
+  const folder = folderOn({})
+  const path = join(folder, 'file')
+  expect(await writeWhole(path, () => unfinishedFiles(path))).toHaveLength(1)
+  expect(await unfinishedFiles(path)).toEqual([])
+  expect(open).toHaveBeenLastCalledWith(folder, 'r')
 })

@@ -1,8 +1,9 @@
 /** Replaces a file by a command's output. The name must not be a device or a folder of this machine. */
 import { randomUUID } from 'node:crypto'
 import { constants, fdatasyncSync, writeSync } from 'node:fs'
-import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises'
-import { createStaging } from '@robust/storage-adapters'
+import { type FileHandle, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { createStaging, syncFolder } from '@robust/storage-adapters'
 import { CliError } from './errors.ts'
 import { exitCodes } from './exit-codes.ts'
 
@@ -10,6 +11,14 @@ import { exitCodes } from './exit-codes.ts'
 export async function whyNotReplaced(path: string): Promise<Error | undefined> {
   const known = await stat(path).catch(() => undefined)
   return known?.isFile() === false ? new Error('it is there, and no file') : undefined
+}
+
+/** The partial files of commands that write `path` now, or were killed while they did. */
+export async function unfinishedFiles(path: string): Promise<string[]> {
+  const names = await readdir(dirname(path)).catch(() => [])
+  return names
+    .filter((name) => name.startsWith(`${basename(path)}.`) && name.endsWith('.unfinished'))
+    .map((name) => join(dirname(path), name))
 }
 
 /** One large sync at the end would stall a storage node that shares the disk. */
@@ -42,6 +51,8 @@ export async function writeWhole<T>(
     })
     await pieces.end().catch(fail)
     await rename(unfinished, path).catch(fail)
+    // Some network file systems cannot sync a folder, and a drop box cannot be opened.
+    await syncFolder(dirname(path)).catch((error) => error.code === 'EIO' && fail(error))
     return result
   } finally {
     await direct?.close()

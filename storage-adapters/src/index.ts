@@ -3,6 +3,7 @@ export type { Capabilities } from './capabilities.ts'
 export { parseStorageConfig, STORAGE_USAGE, type StorageNodeConfig, UsageError } from './config.ts'
 export { RollbackError, StorageError, type StorageErrorCode } from './errors.ts'
 export { compareKeys, prefixEnd } from './key-order.ts'
+export { syncFolder } from './leveldb/files.ts'
 export { type LevelDbStorageOptions, openLevelDbStorage } from './leveldb/leveldb-adapter.ts'
 export { NearbyReads } from './leveldb/nearby-reads.ts'
 export { createStaging } from './leveldb/segment-writer.ts'
@@ -102,4 +103,5 @@ export {
   nothingTransferred,
   type Transferred,
 } from './transfer/transfer.ts'
+export { whyUnfinished } from './transfer/unfinished.ts'
 export { checkName } from './validation.ts'

@@ -1,6 +1,7 @@
 // `robust backup create` beside a publisher and a dying broker, and what a restore makes of the file.
-import { readdirSync, statSync } from 'node:fs'
+import { createReadStream, readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { inspectBackup, openStorage, restoreBackup } from '@robust/storage-adapters'
 import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { askRobust, startCluster, type TestCluster } from '../support/cluster.ts'
@@ -131,4 +132,23 @@ test('a restored cluster tells producers of Kafka apart, and takes their transac
 test('backup restore leaves a cluster alone that holds anything', async () => {
   const { stderr } = await askRobust(cluster.home, ['backup', 'restore', file])
   expect(stderr).toMatch(/error\[CLUSTER_EXISTS\].*\ncause: it has topic/)
+})
+
+test('the shards of a restore that stopped half-way are neither verified nor served', async () => {
+  await cluster.robust('cluster', 'down')
+  const folder = join(cluster.home, 'clusters/local/data/storage-1')
+  rmSync(folder, { recursive: true })
+  // With all of them unfinished, `cluster up` would wait for its whole time-out.
+  const shards = (await inspectBackup(createReadStream(file))).shards.slice(0, 2)
+  const storage = await openStorage(`leveldb:${folder}`, { logger: console })
+  const half = createReadStream(file, { end: statSync(file).size >> 1 })
+  await expect(restoreBackup(half, storage, { shards, commitBytes: 1e6 })).rejects.toThrow()
+  await storage.stop()
+
+  const verified = await askRobust(cluster.home, ['storage', 'verify', `leveldb:${folder}`])
+  expect(verified.stdout).toContain('a restore or an import did not finish')
+  await cluster.robust('cluster', 'up')
+  await expect
+    .poll(async () => (await cluster.status()).reasons)
+    .toContain('2 shards report DATA LOSS')
 })

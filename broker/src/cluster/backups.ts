@@ -122,6 +122,8 @@ class Backup {
           const { grownBytes } = pages
           readBytes += Math.max(0, this.#add(id, await pages.readPage(lends)) - grownBytes)
           if (pages.isOutrun) this.end('a log is drained faster than it is read; raise --rate')
+          // Reads succeed on a storage that has lost the shard.
+          if (pages.isComplete) writer.probe()
         })
       }
     }

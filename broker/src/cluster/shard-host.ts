@@ -5,7 +5,7 @@
 
 import { untilGridMs } from '@robust/proto'
 import type { Operation, StorageAdapter } from '@robust/storage-adapters'
-import { RollbackError, StorageError } from '@robust/storage-adapters'
+import { RollbackError, StorageError, whyUnfinished } from '@robust/storage-adapters'
 import { ClaimShard } from '../core/claims.ts'
 import type { HostedGroups } from '../core/groups/hosted-groups.ts'
 import {
@@ -100,8 +100,6 @@ interface Slot {
 const RETRY_MS = 300
 /** Opened shards are reported together. */
 const REPORT_MS = 5
-/** No shard has such a key. */
-const NO_KEY = 'health'
 
 export class ShardHost {
   readonly backups: Backups
@@ -119,9 +117,8 @@ export class ShardHost {
       ...options,
       untilAskMs: untilGridMs,
       isIdle: () => this.#slots.size === 0,
-      // Only a commit meets the fence and the commit number, and an idle shard makes none. This one changes nothing.
       onReconnect: () => {
-        for (const { writer } of options.hosted.all()) writer.delete(NO_KEY)
+        for (const { writer } of options.hosted.all()) writer.probe()
       },
     })
   }
@@ -266,6 +263,8 @@ export class ShardHost {
     const { shard, epoch } = slot
     const writer = this.#newWriter(slot)
     await writer.open()
+    const unfinished = await whyUnfinished(storage, shard)
+    if (unfinished !== undefined) throw new StorageError('DATA_LOSS', unfinished)
     const sessions = new SessionShard({
       writer,
       storage,

@@ -90,6 +90,8 @@ interface Staged {
 }
 
 const RETRY_MS = 200
+/** No shard has such a key. */
+const NO_KEY = 'health'
 
 const LOST_REASONS = {
   FENCED: 'fenced',
@@ -222,6 +224,11 @@ export class ShardWriter {
 
   delete(key: string): void {
     this.#stage(key.length).operations.push({ kind: 'delete', key })
+  }
+
+  /** Stages a commit that changes nothing. Only a commit notices a fence or a rollback, and an idle shard makes none. */
+  probe(): void {
+    this.delete(NO_KEY)
   }
 
   /** Deletes keys within [from, to). */

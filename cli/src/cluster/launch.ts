@@ -188,6 +188,11 @@ async function troublesOf(
     brokers.map(({ ports }) => inspectBroker(`${state.host}:${ports['grpc']}`)),
   )
   const troubles = new Set(replies.flatMap((reply) => reply?.storageTrouble || []))
+  const shards = replies.flatMap((reply) => reply?.shards ?? [])
+  const lost = shards.filter((shard) => shard.state === 'data-loss').length
+  if (lost > 0) {
+    troubles.add(`${lost} shards report DATA LOSS, and robust storage verify says why`)
+  }
   return Array.from(troubles, (what) => ({ what, node: undefined }))
 }
 

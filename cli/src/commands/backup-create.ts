@@ -21,7 +21,7 @@ import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { sizeOf } from '../output.ts'
 import { connectedTo } from '../placement-client.ts'
-import { writeWhole } from '../replaced-file.ts'
+import { unfinishedFiles, writeWhole } from '../replaced-file.ts'
 import { Borrower, Pace } from './backup-borrower.ts'
 import { fetchMetadata } from './placement-snapshot.ts'
 
@@ -52,6 +52,9 @@ export async function backupCreate(
   options: CreateOptions,
 ): Promise<number> {
   const addresses = addressesOf(context, options)
+  for (const left of await unfinishedFiles(file)) {
+    context.output.warn(`${left} takes room: remove it unless another backup is writing it`)
+  }
   const startedAt = performance.now()
   const made = await writeWhole(file, async (append) => {
     const run = new BackupRun(context, { addresses, rate: options.rate }, append)

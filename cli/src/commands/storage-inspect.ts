@@ -3,6 +3,7 @@ import {
   checkByReads,
   type ShardCheck,
   type StorageAdapter,
+  whyUnfinished,
   withoutPasswords,
 } from '@robust/storage-adapters'
 import type { Context } from '../context.ts'
@@ -45,8 +46,11 @@ export async function checkShards(
   return checked
 }
 
-function check(adapter: StorageAdapter, shard: number): Promise<ShardCheck> {
-  return adapter.check ? adapter.check(shard) : checkByReads(adapter, shard)
+async function check(adapter: StorageAdapter, shard: number): Promise<ShardCheck> {
+  const checked = await (adapter.check ? adapter.check(shard) : checkByReads(adapter, shard))
+  if (checked.problems.length > 0) return checked
+  const problem = await whyUnfinished(adapter, shard)
+  return problem === undefined ? checked : { ...checked, problems: [problem] }
 }
 
 function sumOf(checked: readonly Checked[]) {

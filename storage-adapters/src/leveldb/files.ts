@@ -32,7 +32,12 @@ export async function replaceFile(path: string, bytes: Buffer): Promise<void> {
     await file.close()
   }
   await rename(next, path)
-  const directory = await open(dirname(path), 'r')
+  await syncFolder(dirname(path))
+}
+
+/** A new name survives a power cut only once its folder is synced. Rejects with the system's error. */
+export async function syncFolder(path: string): Promise<void> {
+  const directory = await open(path, 'r')
   try {
     await directory.sync()
   } finally {

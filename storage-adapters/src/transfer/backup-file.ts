@@ -9,9 +9,11 @@
  * The changes of one copy rebuild one shard. A shard that moves during a backup is copied again by its next owner, so the
  * last frame says which copy of each shard counts.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { StorageError } from '../errors.ts'
 import type { AdoptRequest, Operation, StorageAdapter } from '../storage-adapter.ts'
 import { encodeFrame, type FileFormat, framePieces, readFrames } from './framed-file.ts'
+import { MARK_FINISHED, MARK_UNFINISHED } from './unfinished.ts'
 
 export interface CopiedShard extends AdoptRequest {
   readonly copy: string
@@ -108,9 +110,9 @@ export async function inspectBackup(file: AsyncIterable<Uint8Array>): Promise<Ba
 }
 
 /**
- * Fills an empty storage; `shards` come from `inspectBackup`. Shards take on their old identity last, so a cluster
- * that is started on an interrupted restore reports lost data. It commits to all shards together once it has collected
- * `commitBytes`; others who share the disk wait meanwhile. Throws INVALID if the storage is remote or not empty.
+ * Fills an empty storage; `shards` come from `inspectBackup`. It commits to all shards together once it has collected
+ * `commitBytes`; others who share the disk wait meanwhile. Throws INVALID if the storage is remote or not empty, and
+ * DATA_LOSS if the file is not the one that was inspected. After any failure the shards stay marked as unfinished.
  */
 export async function restoreBackup(
   file: AsyncIterable<Uint8Array>,
@@ -133,8 +135,12 @@ export async function restoreBackup(
   await Promise.all(shards.map(({ shard, epoch }) => storage.open({ shard, epoch, owner })))
   const targets = new Map(shards.map((shard) => [shard.copy, new RestoredShard(storage, shard)]))
   const commitAll = () => Promise.all(Array.from(targets.values(), (target) => target.commit()))
+  await commitAll()
   let [bytes, count] = [0, 0]
   for await (const frame of readFrames(format, file)) {
+    if (frame.kind === 'moment' && !isDeepStrictEqual(frame.meta.shards, shards)) {
+      throw new StorageError('DATA_LOSS', 'Another backup replaced the file during the restore')
+    }
     if (frame.kind !== 'change') continue
     const target = targets.get(frame.meta.copy)
     if (target === undefined) continue
@@ -148,6 +154,8 @@ export async function restoreBackup(
       count = 0
     }
   }
+  await commitAll()
+  for (const target of targets.values()) target.collect([MARK_FINISHED])
   await commitAll()
   for (const shard of shards) {
     await storage.adopt(shard)
@@ -177,7 +185,7 @@ function partsOf(frame: Change, commitBytes: number): { operations: Operation[];
 class RestoredShard {
   readonly #storage: StorageAdapter
   readonly #source: CopiedShard
-  readonly #commits: Operation[][] = []
+  readonly #commits: Operation[][] = [[MARK_UNFINISHED]]
   #commitNumber = 0
 
   constructor(storage: StorageAdapter, source: CopiedShard) {

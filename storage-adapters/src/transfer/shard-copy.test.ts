@@ -195,7 +195,8 @@ test('a restore cuts a page of a log into commits of the size that it is given',
     target,
     2_000,
   )
-  expect(commit.mock.calls.map(([{ operations }]) => operations.length)).toEqual([2, 2, 1])
+  const betweenMarks = commit.mock.calls.slice(1, -1)
+  expect(betweenMarks.map(([{ operations }]) => operations.length)).toEqual([2, 2, 1])
   expect(await readAll(target, 'a')).toHaveLength(5)
 })
 

@@ -7,6 +7,7 @@ import { baseOffset } from '../record-batch/record-batch.ts'
 import type { Operation, StorageAdapter } from '../storage-adapter.ts'
 import type { Frame } from './export-file.ts'
 import { eachBatch, eachKey } from './pages.ts'
+import { MARK_FINISHED, MARK_UNFINISHED } from './unfinished.ts'
 
 export interface Transferred {
   shards: number
@@ -92,13 +93,15 @@ export async function importFrames(
       'An import opens the storage itself: give leveldb:PATH or redis://..., with no node on it',
     )
   }
-  let shard: ShardImport | undefined
+  const shards: ShardImport[] = []
   for await (const frame of frames) {
     if (frame.kind === 'file' || frame.kind === 'close') continue
-    if (frame.kind === 'shard') shard = await ShardImport.begin(adapter, frame.meta, options)
+    const shard = shards.at(-1)
+    if (frame.kind === 'shard') shards.push(await ShardImport.begin(adapter, frame.meta, options))
     else if (shard === undefined) throw outOfOrder(frame)
     else await shard.take(frame)
   }
+  for (const shard of shards) await shard.finish()
 }
 
 class ShardImport {
@@ -107,7 +110,7 @@ class ShardImport {
   readonly #source: Extract<Frame, { kind: 'shard' }>['meta']
   readonly #epoch: number
   #commitNumber = 0
-  #operations: Operation[] = []
+  #operations: Operation[] = [MARK_UNFINISHED]
   #bytes = 0
   #log = ''
   #hasLog = false
@@ -162,7 +165,7 @@ class ShardImport {
         await this.#add({ kind: 'put', key: frame.meta.key, value: frame.body }, frame.body.length)
         return
       case 'end':
-        await this.#finish(frame.meta)
+        await this.#end(frame.meta)
         return
       default:
         frame satisfies never
@@ -188,13 +191,20 @@ class ShardImport {
     this.#bytes = 0
   }
 
-  async #finish(counted: Extract<Frame, { kind: 'end' }>['meta']): Promise<void> {
-    const { shard, commitNumber, incarnation } = this.#source
+  async #end(counted: Extract<Frame, { kind: 'end' }>['meta']): Promise<void> {
+    const { shard } = this.#source
     const { logs, batches, keys } = this.#counts
     if (counted.logs !== logs || counted.batches !== batches || counted.keys !== keys) {
       throw new StorageError('DATA_LOSS', `The export file: shard ${shard} is not whole`)
     }
     if (this.#operations.length > 0) await this.#commit()
+  }
+
+  async finish(): Promise<void> {
+    const { shard, commitNumber, incarnation } = this.#source
+    const { logs, batches, keys } = this.#counts
+    this.#operations.push(MARK_FINISHED)
+    await this.#commit()
     if (!this.#options.forNewCluster) {
       const epoch = this.#epoch
       await this.#adapter.adopt?.({ shard, epoch, commitNumber, incarnation })
