@@ -10,11 +10,12 @@ import {
 import fc from 'fast-check'
 import { XMLParser } from 'fast-xml-parser'
 import { afterAll, describe, expect, test } from 'vitest'
+import { cpuMsOf } from '../../../testing/cpu-time.ts'
 import { clientOf, FORMS, type WireForm } from '../../../testing/sqs-client.ts'
 import { attributesMd5, md5 } from '../digest.ts'
 import { ACTIONS, type ActionName, type AttributeValue } from '../packets.ts'
 import { CodecError } from './codec-error.ts'
-import { decodeJson } from './json.ts'
+import { base64, decodeJson } from './json.ts'
 import { QueryForm } from './query.ts'
 import { encodeXml, encodeXmlError } from './xml.ts'
 
@@ -296,4 +297,9 @@ describe('attributesMd5', () => {
       }),
     )
   })
+})
+
+test('base64 refuses a long run of padding in linear time', async () => {
+  const refuse = () => expect(() => base64(`${'='.repeat(100_000)}A`)).toThrow(CodecError)
+  expect(await cpuMsOf(refuse)).toBeLessThan(500)
 })

@@ -87,7 +87,7 @@ function readBytes(value: unknown): Buffer {
 export function base64(value: string): Buffer {
   const bytes = Buffer.from(value, 'base64')
   // Node passes over what is no base64; so do not we.
-  if (Math.ceil((bytes.byteLength * 4) / 3) !== value.replace(/=+$/, '').length) {
+  if (Math.ceil((bytes.byteLength * 4) / 3) !== value.replace(/={1,2}$/, '').length) {
     throw new CodecError('serialization', 'a Blob is not valid base64')
   }
   return bytes
