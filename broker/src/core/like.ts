@@ -1,9 +1,9 @@
 /** Patterns of SQL's LIKE: `_` is any one character, `%` any number of them. */
 
-/** A character, `ONE` for any one, `MANY` for any number of them. */
-type LikePart = string | typeof ONE | typeof MANY
-const ONE = Symbol('_')
-const MANY = Symbol('%')
+/** A code point, `ONE` for any one, `MANY` for any number of them. */
+type LikePart = number
+const ONE = -1
+const MANY = -2
 
 /** `escapeBy`: the character behind it stands for itself. */
 export function likeParts(pattern: string, escapeBy: string | undefined): LikePart[] {
@@ -16,17 +16,30 @@ export function likeParts(pattern: string, escapeBy: string | undefined): LikePa
     }
     if (!isEscaped && character === '%') {
       if (parts[parts.length - 1] !== MANY) parts.push(MANY)
-    } else parts.push(!isEscaped && character === '_' ? ONE : character)
+    } else parts.push(!isEscaped && character === '_' ? ONE : (character.codePointAt(0) as number))
     isEscaped = false
   }
   return parts
 }
 
-const STEPS_BACK_MAX = 1_000_000
+/** All patterns in one evaluation of a selector share it, or their number would multiply the bound. */
+export class LikeBudget {
+  steps = 0
+  /** The length of the longest text so far. */
+  longest = 0
+}
 
-/** Goes back to the last `%` only. Undefined: it has gone back too far in all, since the product of both lengths is no bound. */
-export function isLike(text: readonly string[], parts: readonly LikePart[]): boolean | undefined {
-  let stepsBack = STEPS_BACK_MAX + text.length
+/** Patterns may take this many steps beyond reading the longest text twice. */
+const SPARE_STEPS = 1_000_000
+
+/** Goes back to the last `%` only. Undefined: the budget is spent, since the product of both lengths is no bound. */
+export function isLike(
+  text: string,
+  parts: readonly LikePart[],
+  budget: LikeBudget,
+): boolean | undefined {
+  budget.longest = Math.max(budget.longest, text.length)
+  const stepsMax = SPARE_STEPS + 2 * budget.longest
   let at = 0
   let part = 0
   let many = -1
@@ -35,17 +48,23 @@ export function isLike(text: readonly string[], parts: readonly LikePart[]): boo
     const expected = parts[part]
     if (expected === MANY) {
       many = part++
+      if (part === parts.length) return true
       resume = at
-    } else if (part < parts.length && (expected === ONE || expected === text[at])) {
-      at++
+    } else if (expected === ONE || expected === text.codePointAt(at)) {
+      at = afterCharacter(text, at)
       part++
     } else if (many >= 0) {
-      stepsBack -= at - resume
-      if (stepsBack < 0) return undefined
+      budget.steps += part - many
+      if (budget.steps > stepsMax) return undefined
       part = many + 1
-      at = ++resume
+      resume = afterCharacter(text, resume)
+      at = resume
     } else return false
   }
   while (parts[part] === MANY) part++
   return part === parts.length
+}
+
+function afterCharacter(text: string, at: number): number {
+  return at + ((text.codePointAt(at) as number) > 0xffff ? 2 : 1)
 }

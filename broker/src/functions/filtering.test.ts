@@ -1,5 +1,6 @@
 import fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
+import { cpuMsOf } from '../testing/cpu-time.ts'
 import {
   compileSelector,
   compileTags,
@@ -203,4 +204,29 @@ test.each([
 test('CONTAINS has no wildcards, and gives up where LIKE does', () => {
   expect(matches("a CONTAINS '%_!' AND b NOT CONTAINS '_'", { a: 'x%_!y', b: 'x' })).toBe(true)
   expect(matches(`a NOT CONTAINS '${'a'.repeat(2_000)}b'`, { a: 'a'.repeat(100_000) })).toBe(false)
+})
+
+describe('one evaluation', () => {
+  test('reads each property once, even an absent one', () => {
+    const read = vi.fn((name: string) => (name === 'a' ? 'x' : undefined))
+    compileSelector("a LIKE 'b' OR a = 'c' OR b + b = 1")(read)
+    expect(read.mock.calls).toEqual([['a'], ['b']])
+  })
+
+  test.each(["a LIKE 'b'", 'a = 1', 'a'])(
+    'does not convert a large text for each %s',
+    async (term) => {
+      const a = new Untyped(`${'1'.repeat(4_000_000)}Ω`)
+      const source = Array(290).fill(term).join(' OR ')
+      expect(await cpuMsOf(() => matches(source, { a }))).toBeLessThan(500)
+    },
+  )
+
+  test('has one budget for all its patterns, and the next has a new one', () => {
+    const selector = compileSelector(Array(100).fill("a NOT CONTAINS 'b'").join(' AND '))
+    expect([100_000, 5_000].map((length) => selector(() => 'a'.repeat(length)))).toEqual([
+      false,
+      true,
+    ])
+  })
 })

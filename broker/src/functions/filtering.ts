@@ -4,16 +4,23 @@
  *
  * Logic has three values: a property that is absent makes what compares it unknown, and only what is true matches.
  */
-import { isLike, likeParts } from '../core/like.ts'
+import { isLike, LikeBudget, likeParts } from '../core/like.ts'
 import { computed, difference, isNumeric, type Numeric, numericOf } from '../core/longs.ts'
 import { SelectorError, type Token, tokensOf } from './selector-lexer.ts'
 
 /** A property that came as text and may stand for a number or a truth value, as its protocol has no types. */
 export class Untyped {
   readonly text: string
+  #number: Numeric | undefined
 
   constructor(text: string) {
     this.text = text
+  }
+
+  /** NaN: the text is no number. It is converted once, however many terms compare it. */
+  get number(): Numeric {
+    this.#number ??= this.text.trim() === '' ? Number.NaN : numericOf(this.text)
+    return this.#number
   }
 }
 
@@ -33,7 +40,15 @@ export interface Equality {
   readonly value: string | Numeric
 }
 
-type Evaluate = (properties: Properties) => SelectorValue
+/** The terms of a selector share this while they look at one message. */
+interface Evaluation {
+  readonly properties: Properties
+  /** A property may be large, so it is read once and kept in the slot of its name. Null: it is absent. */
+  readonly values: (SelectorValue | null)[]
+  readonly budget: LikeBudget
+}
+
+type Evaluate = (evaluation: Evaluation) => SelectorValue
 
 const CHARACTERS_MAX = 4_096
 const DEPTH_MAX = 64
@@ -52,8 +67,11 @@ export function compileSelector(source: string): Selector {
   }
   if (source.trim() === '') return () => true
   const tokens = tokensOf(source)
-  const evaluate = new Parser(tokens).parse()
-  const matches = (properties: Properties): boolean => truth(evaluate(properties)) === true
+  const parser = new Parser(tokens)
+  const evaluate = parser.parse()
+  const { size } = parser.slots
+  const matches = (properties: Properties): boolean =>
+    truth(evaluate({ properties, values: new Array(size), budget: new LikeBudget() })) === true
   return Object.assign(matches, { equality: equalityIn(tokens) })
 }
 
@@ -102,6 +120,8 @@ export function compileTags(source: string): (tag: string | undefined) => boolea
 }
 
 class Parser {
+  /** Numbers the names of properties, from 0. */
+  readonly slots = new Map<string, number>()
   readonly #tokens: readonly Token[]
   #at = 0
   #depth = 0
@@ -153,10 +173,10 @@ class Parser {
     while (this.#accept('word', 'OR')) parts.push(this.#and())
     const [first] = parts
     if (parts.length === 1 && first !== undefined) return first
-    return (properties) => {
+    return (evaluation) => {
       let result: boolean | undefined = false
       for (const part of parts) {
-        const value = truth(part(properties))
+        const value = truth(part(evaluation))
         if (value === true) return true
         if (value === undefined) result = undefined
       }
@@ -169,10 +189,10 @@ class Parser {
     while (this.#accept('word', 'AND')) parts.push(this.#not())
     const [first] = parts
     if (parts.length === 1 && first !== undefined) return first
-    return (properties) => {
+    return (evaluation) => {
       let result: boolean | undefined = true
       for (const part of parts) {
-        const value = truth(part(properties))
+        const value = truth(part(evaluation))
         if (value === false) return false
         if (value === undefined) result = undefined
       }
@@ -183,7 +203,7 @@ class Parser {
   #not(): Evaluate {
     if (!this.#accept('word', 'NOT')) return this.#predicate()
     const part = this.#nested(() => this.#not())
-    return (properties) => not(truth(part(properties)))
+    return (evaluation) => not(truth(part(evaluation)))
   }
 
   #predicate(): Evaluate {
@@ -191,12 +211,12 @@ class Parser {
     const sign = this.#accept('sign', '=', '<>', '<', '<=', '>', '>=')
     if (sign !== undefined) {
       const right = this.#sum()
-      return (properties) => compare(sign, left(properties), right(properties))
+      return (evaluation) => compare(sign, left(evaluation), right(evaluation))
     }
     if (this.#accept('word', 'IS')) {
       const negated = this.#accept('word', 'NOT') !== undefined
       this.#expect('word', 'NULL')
-      return (properties) => (left(properties) === undefined) !== negated
+      return (evaluation) => (left(evaluation) === undefined) !== negated
     }
     const negated = this.#accept('word', 'NOT') !== undefined
     const positive = this.#range(left)
@@ -204,7 +224,7 @@ class Parser {
       if (negated) throw this.#unexpected()
       return left
     }
-    return negated ? (properties) => not(truth(positive(properties))) : positive
+    return negated ? (evaluation) => not(truth(positive(evaluation))) : positive
   }
 
   #range(left: Evaluate): Evaluate | undefined {
@@ -212,10 +232,10 @@ class Parser {
       const low = this.#sum()
       this.#expect('word', 'AND')
       const high = this.#sum()
-      return (properties) => {
-        const value = left(properties)
-        const above = compare('>=', value, low(properties))
-        const below = compare('<=', value, high(properties))
+      return (evaluation) => {
+        const value = left(evaluation)
+        const above = compare('>=', value, low(evaluation))
+        const below = compare('<=', value, high(evaluation))
         if (above === false || below === false) return false
         return above === undefined || below === undefined ? undefined : true
       }
@@ -242,8 +262,8 @@ class Parser {
       if (list.length > LIST_MAX) throw new SelectorError(`IN takes at most ${LIST_MAX}`, at)
     } while (this.#accept('sign', ','))
     this.#expect('sign', ')')
-    return (properties) => {
-      const value = left(properties)
+    return (evaluation) => {
+      const value = left(evaluation)
       if (value === undefined) return undefined
       return list.some((each) => compare('=', value, each) === true)
     }
@@ -288,8 +308,8 @@ class Parser {
     const sign = this.#accept('sign', '+', '-')
     if (sign === undefined) return this.#primary()
     const value = this.#nested(() => this.#factor())
-    return (properties) => {
-      const number = numeric(value(properties))
+    return (evaluation) => {
+      const number = numeric(value(evaluation))
       return number === undefined || sign === '+' ? number : -number
     }
   }
@@ -298,7 +318,7 @@ class Parser {
     const token = this.#take()
     const { kind, value, at } = token
     if (kind === 'number' || kind === 'text') return () => value
-    if (kind === 'name') return (properties) => properties(value)
+    if (kind === 'name') return this.#property(value)
     if (kind === 'word' && (value === 'TRUE' || value === 'FALSE')) return () => value === 'TRUE'
     if (kind === 'sign' && value === '(') {
       const inner = this.#nested(() => this.#or())
@@ -307,20 +327,29 @@ class Parser {
     }
     throw new SelectorError(kind === 'end' ? 'it ends too early' : `unexpected ${value}`, at)
   }
+
+  #property(name: string): Evaluate {
+    const slot = this.slots.get(name) ?? this.slots.size
+    this.slots.set(name, slot)
+    return ({ properties, values }) => {
+      if (values[slot] === undefined) values[slot] = properties(name) ?? null
+      return values[slot] ?? undefined
+    }
+  }
 }
 
 function like(left: Evaluate, pattern: string, escapeBy: string | undefined): Evaluate {
   const parts = likeParts(pattern, escapeBy)
-  return (properties) => {
-    const value = left(properties)
+  return (evaluation) => {
+    const value = left(evaluation)
     const text = value instanceof Untyped ? value.text : value
-    return typeof text === 'string' ? isLike([...text], parts) : undefined
+    return typeof text === 'string' ? isLike(text, parts, evaluation.budget) : undefined
   }
 }
 
 function truth(value: SelectorValue): boolean | undefined {
   if (typeof value === 'boolean') return value
-  if (!(value instanceof Untyped)) return undefined
+  if (!(value instanceof Untyped) || value.text.length > 'false'.length) return undefined
   const text = value.text.toLowerCase()
   return text === 'true' ? true : text === 'false' ? false : undefined
 }
@@ -331,8 +360,8 @@ function not(value: boolean | undefined): boolean | undefined {
 
 function numeric(value: SelectorValue): Numeric | undefined {
   if (isNumeric(value)) return value
-  if (!(value instanceof Untyped) || value.text.trim() === '') return undefined
-  const number = numericOf(value.text)
+  if (!(value instanceof Untyped)) return undefined
+  const { number } = value
   return Number.isNaN(number) ? undefined : number
 }
 
@@ -375,8 +404,8 @@ function ordered(sign: string, above: number): boolean {
 }
 
 function arithmetic(sign: string, left: Evaluate, right: Evaluate): Evaluate {
-  return (properties) => {
-    const [a, b] = [numeric(left(properties)), numeric(right(properties))]
+  return (evaluation) => {
+    const [a, b] = [numeric(left(evaluation)), numeric(right(evaluation))]
     return a === undefined || b === undefined ? undefined : computed(sign, a, b)
   }
 }

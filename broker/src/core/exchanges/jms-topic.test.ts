@@ -50,3 +50,10 @@ describe('x-jms-topic', () => {
     expect(jmsTopic.bindingRefusal?.(binding)).toContain('cannot parse selector')
   })
 })
+
+test('the patterns of a selector share one budget', () => {
+  const term = `{'not_like',${ident('a')},<<"%aaaaaaab">>,'no_escape'}`
+  const headers = { a: 'a'.repeat(100_000) }
+  expect(isMatch(`{'and',${term},${term}}.`, headers)).toBe(false)
+  expect(isMatch(`${term}.`, headers)).toBe(true)
+})

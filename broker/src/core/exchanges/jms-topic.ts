@@ -2,7 +2,7 @@
  * The exchange by which RabbitMQ's JMS client selects what its subscribers get: a binding matches when its selector is true of
  * the headers, whatever the routing key is. The client compiles selectors to terms of Erlang.
  */
-import { isLike, likeParts } from '../like.ts'
+import { isLike, LikeBudget, likeParts } from '../like.ts'
 import { computed, difference, isNumeric, type Numeric } from '../longs.ts'
 import { parseTerm, type Term } from './erlang-term.ts'
 import type { Arguments } from './exchanges.ts'
@@ -12,7 +12,7 @@ const SELECTOR = 'rjms_erlang_selector'
 
 /** Undefined is unknown: what compares it is neither true nor false. */
 type Result = string | Numeric | boolean | undefined
-type Evaluate = (headers: Arguments) => Result
+type Evaluate = (headers: Arguments, budget: LikeBudget) => Result
 
 export const jmsTopic: ExchangeType = {
   matcher: () => new JmsTopicMatcher(),
@@ -36,7 +36,7 @@ class JmsTopicMatcher<B extends BindingRule> implements Matcher<B> {
     if (this.#bindings.size === 0) return
     const headers = message.headers()
     for (const [binding, evaluate] of this.#bindings) {
-      if (evaluate(headers) === true) visit(binding)
+      if (evaluate(headers, new LikeBudget()) === true) visit(binding)
     }
   }
 }
@@ -79,14 +79,14 @@ function all(operands: readonly Term[], count: number): Evaluate[] {
 function unary(apply: (value: Result) => Result): Build {
   return (operands) => {
     const [of] = all(operands, 1) as [Evaluate]
-    return (headers) => apply(of(headers))
+    return (headers, budget) => apply(of(headers, budget))
   }
 }
 
 function binary(apply: (left: Result, right: Result) => Result): Build {
   return (operands) => {
     const [left, right] = all(operands, 2) as [Evaluate, Evaluate]
-    return (headers) => apply(left(headers), right(headers))
+    return (headers, budget) => apply(left(headers, budget), right(headers, budget))
   }
 }
 
@@ -119,8 +119,8 @@ const between: Build = (operands) => {
     [value, ...range].filter((one) => one !== undefined),
     3,
   ) as [...[Evaluate, Evaluate, Evaluate]]
-  return (headers) => {
-    const [found, least, most] = [of(headers), low(headers), high(headers)]
+  return (headers, budget) => {
+    const [found, least, most] = [of(headers, budget), low(headers, budget), high(headers, budget)]
     if (found === undefined || least === undefined || most === undefined) return undefined
     if (!isNumeric(found) || !isNumeric(least) || !isNumeric(most)) return false
     return difference(found, least) >= 0 && difference(found, most) <= 0
@@ -130,9 +130,9 @@ const between: Build = (operands) => {
 const within: Build = ([value, list]) => {
   if (value === undefined || list?.kind !== 'list') throw new SyntaxError('a list is wanted')
   const of = evaluatorOf(value)
-  const values = new Set(list.items.map((item) => evaluatorOf(item)({})))
-  return (headers) => {
-    const found = of(headers)
+  const values = new Set(list.items.map((item) => evaluatorOf(item)({}, new LikeBudget())))
+  return (headers, budget) => {
+    const found = of(headers, budget)
     return found === undefined ? undefined : values.has(found)
   }
 }
@@ -141,16 +141,18 @@ const like: Build = ([value, pattern, escapeBy]) => {
   if (value === undefined || pattern?.kind !== 'text') throw new SyntaxError('a pattern is wanted')
   const of = evaluatorOf(value)
   const parts = likeParts(pattern.value, escapeBy?.kind === 'text' ? escapeBy.value : undefined)
-  return (headers) => {
-    const found = of(headers)
-    return found === undefined ? undefined : typeof found === 'string' && isLike([...found], parts)
+  return (headers, budget) => {
+    const found = of(headers, budget)
+    return found === undefined
+      ? undefined
+      : typeof found === 'string' && isLike(found, parts, budget)
   }
 }
 
 function negated(build: Build): Build {
   return (operands) => {
     const evaluate = build(operands)
-    return (headers) => not(evaluate(headers))
+    return (headers, budget) => not(evaluate(headers, budget))
   }
 }
 
