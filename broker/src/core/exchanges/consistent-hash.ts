@@ -23,12 +23,14 @@ export const consistentHash: ExchangeType = {
 }
 
 class HashMatcher<B extends BindingRule> implements Matcher<B> {
+  readonly isByHeaders: boolean
   /** With the hash of where each leads to. */
   readonly #bindings = new Map<B, number>()
   readonly #header: string | undefined
 
   constructor(header: string | undefined) {
     this.#header = header
+    this.isByHeaders = header !== undefined
   }
 
   add(binding: B): void {

@@ -4,7 +4,7 @@
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { afterAll, expect, test } from 'vitest'
+import { afterAll, expect, test, vi } from 'vitest'
 import { ExchangeTable } from './exchange-table.ts'
 import type { Arguments } from './exchanges.ts'
 
@@ -84,4 +84,54 @@ test.each<[string, string, (at: number) => string, (at: number) => Arguments]>([
   expect(uncached).toBeLessThan(PUBLISH_US_MAX)
   expect(cached).toBeLessThan(PUBLISH_US_MAX)
   expect(bytes).toBeLessThan(300)
+})
+
+/** The exchange `x` leads to the queue `q`. `settings`: the arguments of both the exchange and the binding. */
+function tableWith(type: string, settings: Arguments) {
+  const knownOf = vi.fn(() => ({ id: 1, version: 1 }))
+  const table = new ExchangeTable({ knownOf, observe: () => undefined }, { shardCount: 64 })
+  const flags = { durable: true, autoDelete: false, internal: false }
+  table.set({
+    ...flags,
+    tenant: 'default',
+    name: 'x',
+    type,
+    arguments: settings,
+    id: 1,
+    version: 1,
+  })
+  const rule = { sourceId: 0, destinationId: 0, routingKey: '1', arguments: settings }
+  const bind = (source: string, kind: 'queue' | 'exchange', name: string) =>
+    table.setBinding('default', name, { ...rule, source, destination: { kind, name } })
+  bind('x', 'queue', 'q')
+  const route = (routingKeys: string[], headers = () => NO_ARGUMENTS) =>
+    table.route('default', { exchange: 'x', routingKeys, headers })?.queues
+  return { knownOf, bind, route }
+}
+
+test.each<[string, string, Arguments]>([
+  ['headers', 'h', { h: 1 }],
+  ['x-jms-topic', 'h', { rjms_erlang_selector: `{'=',{'ident',<<"h">>},1}.` }],
+  ['x-consistent-hash', 'h', { 'hash-header': 'h' }],
+  ['x-federation-upstream', 'x-received-from', {}],
+])('%s decodes and matches the headers once for all routing keys', (type, name, settings) => {
+  const get = vi.fn(() => 1)
+  const headers = vi.fn(() => Object.defineProperty({}, name, { get, enumerable: true }))
+  expect(tableWith(type, settings).route(['a', 'b', 'c'], headers)).toHaveLength(1)
+  expect([headers.mock.calls.length, get.mock.calls.length]).toEqual([1, 1])
+})
+
+test('each distinct key goes on behind a headers exchange, and its route is not kept', () => {
+  const { knownOf, bind, route } = tableWith('headers', { h: 1 })
+  bind('x', 'exchange', 'amq.direct')
+  bind('amq.direct', 'queue', 'behind')
+  expect(route(['a', '1', '1', '1'], () => ({ h: 1 }))).toHaveLength(2)
+  expect(knownOf).toHaveBeenCalledTimes(3)
+  expect(route(['1'])).toEqual([])
+})
+
+test('the route of a very long key is not kept', () => {
+  const { route } = tableWith('fanout', {})
+  const isKept = (key: string) => Object.is(route([key]), route([key]))
+  expect([isKept('k'.repeat(255)), isKept('k'.repeat(20_000))]).toEqual([true, false])
 })

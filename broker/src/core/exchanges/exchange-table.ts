@@ -23,7 +23,7 @@ import {
   type Routing,
   type RoutingRequest,
 } from './exchanges.ts'
-import type { BindingRule, Matcher, RoutedMessage } from './matcher.ts'
+import type { BindingRule, Matcher, RoutedMessage, Visit } from './matcher.ts'
 import { firstOf, forEachOf, type OneOrMore, withoutValue, withValue } from './one-or-more.ts'
 import { NO_ARGUMENTS } from './value-text.ts'
 
@@ -126,6 +126,20 @@ class Tenant {
     }
   }
 }
+
+/** Holds the bindings that the headers of a message have matched, by their exchange. */
+type Matched = Map<ExchangeNode, ReadonlySet<TableBinding>>
+
+/** A message may have thousands of both routing keys and headers, so its keys share the work on the headers. */
+interface SharedByKeys {
+  readonly headers: () => Arguments
+  decoded: Arguments | undefined
+  /** Undefined: the message has only one key. */
+  readonly matched: Matched | undefined
+}
+
+/** Longer keys are rare, and huge ones would fill the memory and collide in the map of routes. */
+const KEPT_KEY_LENGTH_MAX = 1_024
 
 /** Routes kept at once, counted by the queues that they lead to. At 100 B each this is some 10 MB. */
 const ROUTED_QUEUES_MAX = 100_000
@@ -348,11 +362,18 @@ export class ExchangeTable {
   route(tenant: string, { exchange, routingKeys, headers }: RoutingRequest): Routing | undefined {
     const node = exchange === '' ? undefined : this.#tenant(tenant).exchanges.get(exchange)
     if (node === undefined && exchange !== '') return undefined
+    const shared: SharedByKeys = {
+      headers,
+      decoded: undefined,
+      matched: routingKeys.length > 1 ? new Map() : undefined,
+    }
     const routeOf = (routingKey: string): Routing =>
-      node ? this.#routeOf(node, routingKey, headers) : this.#toNamed(tenant, routingKey)
+      node ? this.#routeOf(node, routingKey, shared) : this.#toNamed(tenant, routingKey)
     const [first] = routingKeys
     if (first === undefined) return NOWHERE
-    return routingKeys.length === 1 ? routeOf(first) : joined(routingKeys.map(routeOf))
+    return routingKeys.length === 1
+      ? routeOf(first)
+      : joined([...new Set(routingKeys)].map(routeOf))
   }
 
   /** Queues that what is published to the address reaches by bindings. It has no headers. */
@@ -370,19 +391,20 @@ export class ExchangeTable {
     return found === undefined ? NOWHERE : { queues: [found], addresses: NONE }
   }
 
-  #routeOf(node: ExchangeNode, routingKey: string, headers: () => Arguments): Routing {
+  #routeOf(node: ExchangeNode, routingKey: string, shared: SharedByKeys): Routing {
     const kept = node.routes.get(routingKey)
     if (kept !== undefined) return kept
-    let decoded: Arguments | undefined
+    let isKept = routingKey.length <= KEPT_KEY_LENGTH_MAX
     const message = {
       routingKey,
       headers: () => {
-        decoded ??= headers()
-        return decoded
+        isKept = false
+        shared.decoded ??= shared.headers()
+        return shared.decoded
       },
     }
-    const routing = this.#search(node, message)
-    if (decoded === undefined) this.#keep(node, routingKey, routing)
+    const routing = this.#search(node, message, shared.matched)
+    if (isKept) this.#keep(node, routingKey, routing)
     return routing
   }
 
@@ -398,7 +420,7 @@ export class ExchangeTable {
   }
 
   /** Every exchange is looked at once, so circles end. */
-  #search(first: ExchangeNode, message: RoutedMessage): Routing {
+  #search(first: ExchangeNode, message: RoutedMessage, matched?: Matched): Routing {
     const known = this.#tenant(first.exchange.tenant)
     const queues = new Map<string, BoundQueue>()
     let addresses: readonly string[] = NONE
@@ -438,7 +460,8 @@ export class ExchangeTable {
       }
       if (address !== undefined) addresses = [address]
       isRouted = address !== undefined
-      node.matcher.match(message, visit)
+      if (matched && node.matcher.isByHeaders) matchOnce(node, message, { visit, matched })
+      else node.matcher.match(message, visit)
       const alternate = isRouted ? undefined : known.exchanges.get(node.alternate ?? '')
       if (alternate !== undefined) enter(alternate)
     }
@@ -496,6 +519,26 @@ const NOWHERE: Routing = { queues: NONE, addresses: NONE }
 
 function delayAt({ exchange }: ExchangeNode, { headers }: RoutedMessage): number {
   return exchange.type === DELAYED ? delayMsOf(headers()) : 0
+}
+
+function matchOnce(
+  node: ExchangeNode,
+  message: RoutedMessage,
+  { visit, matched }: { readonly visit: Visit<TableBinding>; readonly matched: Matched },
+): void {
+  const known = matched.get(node)
+  if (known !== undefined) {
+    // This route depends on the headers too, and asking for them keeps it out of the cache.
+    message.headers()
+    for (const binding of known) visit(binding)
+    return
+  }
+  const found = new Set<TableBinding>()
+  matched.set(node, found)
+  node.matcher.match(message, (binding) => {
+    found.add(binding)
+    return visit(binding)
+  })
 }
 
 /** Each queue once, and as soon as by any of them. */

@@ -10,6 +10,7 @@ export const federationUpstream: ExchangeType = {
   matcher<B extends BindingRule>(settings: Arguments): Matcher<B> {
     const all = fanout.matcher<B>(settings)
     return {
+      isByHeaders: true,
       add: (binding) => all.add(binding),
       remove: (binding) => all.remove(binding),
       match(message, visit) {

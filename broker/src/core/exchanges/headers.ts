@@ -21,6 +21,7 @@ export const headers: ExchangeType = {
 }
 
 class HeadersMatcher<B extends BindingRule> implements Matcher<B> {
+  readonly isByHeaders = true
   /** By one wish. */
   readonly #bindings = new Map<string, OneOrMore<B>>()
   /** They want nothing, and match every message. */

@@ -21,6 +21,7 @@ export const jmsTopic: ExchangeType = {
 }
 
 class JmsTopicMatcher<B extends BindingRule> implements Matcher<B> {
+  readonly isByHeaders = true
   readonly #bindings = new Map<B, Evaluate>()
 
   add(binding: B): void {

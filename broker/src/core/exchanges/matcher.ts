@@ -19,6 +19,8 @@ export interface RoutedMessage {
 export type Visit<B extends BindingRule> = (binding: B) => boolean
 
 export interface Matcher<B extends BindingRule> {
+  /** The headers alone decide, so one match serves all routing keys of a message. */
+  readonly isByHeaders?: boolean
   add(binding: B): void
   /** Nothing happens when it is not there. */
   remove(binding: B): void
