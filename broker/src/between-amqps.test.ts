@@ -191,3 +191,19 @@ describe("properties that a producer of Kafka has made up in a stream's record",
     })
   })
 })
+
+test('a record with many headers is made readable without comparing each with each', () => {
+  const headers = Array.from({ length: 500 }, (_, at) => [`h${at}`, Buffer.of()] as const)
+  const many = new MessageMappings()
+  many.add(amqp10.PROTOCOL, { headersOf: () => headers, queueHeadersOf: () => [] })
+  const whole = toSharedRecord(PUBLISHED['1.0'], headers)
+  let reads = 0
+  const counted = new Proxy(whole.headers, {
+    get(all, key) {
+      reads++
+      return Reflect.get(all, key)
+    },
+  })
+  expect(many.readable({ ...whole, headers: counted }).headers.length).toBe(whole.headers.length)
+  expect(reads).toBeLessThan(10 * headers.length)
+})

@@ -103,8 +103,9 @@ export class MessageMappings {
     for (const [name, properties] of headers) {
       const mapping = this.#unread.get(name)
       if (mapping === undefined) continue
-      const isMissing = ([shared]: RecordHeader): boolean =>
-        isForeign(shared) && headers.every(([known]) => known !== shared)
+      const known = new Set<string>()
+      for (const header of headers) known.add(header[0])
+      const isMissing = ([shared]: RecordHeader): boolean => isForeign(shared) && !known.has(shared)
       const missing = mapping.headersOf(properties).filter(isMissing)
       return missing.length === 0 ? record : { ...record, headers: [...headers, ...missing] }
     }
