@@ -31,3 +31,14 @@ test('a message has a bounded number of sections, and any number of values in it
   const body = Buffer.concat([Buffer.of(0, 0x53, 0x77), listOf(VALUES_MAX * 2, EMPTY)])
   expect(sectionsOf(body).payload.end).toBe(body.length)
 })
+
+test.each([
+  ['strings', 0xb1],
+  ['symbols', 0xb3],
+])('readValue refuses many %s that are too long to be hashed', (_name, code) => {
+  const textOf = (length: number) =>
+    Buffer.concat([Buffer.of(code, 0, 0, length >> 8, length), Buffer.alloc(length, 'a')])
+  expect(read(listOf(200, textOf(16_383))).value).toHaveLength(200)
+  expect(read(listOf(100, textOf(16_384))).value).toHaveLength(100)
+  expect(() => read(listOf(200, textOf(16_384)))).toThrow('too many values')
+})

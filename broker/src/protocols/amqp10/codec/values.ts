@@ -49,6 +49,10 @@ const EMPTY_ELEMENTS_MAX = 1_024
 export const VALUES_MAX = 131_072
 /** An element without bytes counts for so many, or a tiny frame could have them all. */
 const EMPTY_ELEMENT_VALUES = 64
+/** V8 hashes a longer text by its length alone, so a map compares each such key with all the others. */
+const HASHED_LENGTH_MAX = 16_383
+/** A longer text counts for this many values, which keeps such keys few. */
+const LONG_TEXT_VALUES = 1_024
 
 const NULL: Value = { type: 'null', value: null }
 
@@ -115,6 +119,7 @@ function sized(type: 'binary' | 'string' | 'symbol', isShort: boolean): Read {
     const length = isShort ? reader.uint8() : reader.uint32()
     if (type === 'binary') return { type, value: reader.copy(length) }
     const at = reader.skip(length)
+    if (length > HASHED_LENGTH_MAX) countValues(reader, LONG_TEXT_VALUES)
     const encoding = type === 'symbol' ? 'latin1' : 'utf8'
     return { type, value: reader.bytes.toString(encoding, at, at + length) }
   }
