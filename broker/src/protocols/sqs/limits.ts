@@ -11,6 +11,8 @@ export const MESSAGE_ATTRIBUTES_MAX = 10
 export const TAGS_MAX = 50
 export const PAGE_MAX = 1_000
 export const PERMISSIONS_MAX = 20
+/** Every request is judged by the whole policy. The service documents 8,192 bytes; the rest is room for white space. */
+export const POLICY_BYTES_MAX = 32_768
 export const VISIBILITY_SECONDS_MAX = 43_200
 export const WAIT_SECONDS_MAX = 20
 export const DELAY_SECONDS_MAX = 900

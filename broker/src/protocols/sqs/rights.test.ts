@@ -11,6 +11,7 @@ import {
 import { Sha256 } from '@smithy/core/checksum'
 import { SignatureV4 } from '@smithy/signature-v4'
 import { afterEach, describe, expect, test } from 'vitest'
+import { cpuMsOf } from '../../testing/cpu-time.ts'
 import { clientOf, refusal } from '../../testing/sqs-client.ts'
 import { SqsBench } from '../../testing/sqs-fixtures.ts'
 
@@ -229,6 +230,35 @@ describe('users', () => {
     await as('root').send(send(url))
     resources.set('access-key', 'AKroot', undefined)
     expect((await refusal(as('root').send(send(url))))?.message).toMatch('token')
+  })
+
+  const allow = (QueueUrl: string, user: string) => {
+    const Principal = { AWS: `arn:aws:iam::000000000000:user/${user}` }
+    const Policy = JSON.stringify({ Statement: { Effect: 'Allow', Action: '*', Principal } })
+    return new SetQueueAttributesCommand({ QueueUrl, Attributes: { Policy } })
+  }
+
+  test('are compared with a long principal in linear time', async () => {
+    const { as, url } = await withUsers()
+    await as('root').send(allow(url, `${'/'.repeat(32_000)}\n`))
+    const ann = as('ann')
+    const ask = () => Promise.all(Array.from({ length: 5 }, () => refusal(ann.send(send(url)))))
+    expect(await cpuMsOf(ask)).toBeLessThan(1_500)
+  })
+
+  test('cannot make a policy of any size', async () => {
+    const { as, url } = await withUsers()
+    expect((await refusal(as('root').send(allow(url, 'a'.repeat(33_000)))))?.name).toBe(
+      'InvalidAttributeValue',
+    )
+    const AWSAccountIds = Array(1_100).fill('222222222222')
+    const add = new AddPermissionCommand({
+      QueueUrl: url,
+      Label: 'l',
+      Actions: ['*'],
+      AWSAccountIds,
+    })
+    expect((await refusal(as('root').send(add)))?.name).toBe('OverLimit')
   })
 
   test('may hand on a presigned request, for a time', async () => {

@@ -194,7 +194,8 @@ function isPrincipal(principal: Statement['Principal'], caller: Caller): boolean
   return names.some((name) => {
     if (name === '*') return true
     if (name === account) return true
-    const found = /^arn:[\w-]+:iam::([^:]*):(?:(root)|user\/(?:.*\/)?(.+))$/.exec(name)
+    // The flag `s` keeps a line break from making the search start again at each slash.
+    const found = /^arn:[\w-]+:iam::([^:]*):(?:(root)|user\/(?:.*\/)?(.+))$/s.exec(name)
     if (found === null || found[1] !== account) return false
     return found[2] === 'root' || found[3] === user
   })

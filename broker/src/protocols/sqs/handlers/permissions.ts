@@ -3,7 +3,7 @@ import type { KnownQueue } from '../../../core/queues/queues.ts'
 import { type AttributeChange, ownOf } from '../attributes.ts'
 import { type Call, queueAt } from '../call.ts'
 import { invalidValue, SqsError } from '../errors.ts'
-import { PERMISSIONS_MAX } from '../limits.ts'
+import { PERMISSIONS_MAX, POLICY_BYTES_MAX } from '../limits.ts'
 import { arnOf, isAccount } from '../mapping.ts'
 import type { Input, Output } from '../packets.ts'
 import { authorize, type PolicyDocument, parsePolicy, type Statement } from '../rights.ts'
@@ -39,7 +39,11 @@ export async function addPermission(
       const message = `${policy.Statement.length} statements were found, maximum allowed is ${PERMISSIONS_MAX}.`
       throw new SqsError('OverLimit', message)
     }
-    return withStatements(policy, [...policy.Statement, statementOf(input, before, call)])
+    const change = withStatements(policy, [...policy.Statement, statementOf(input, before, call)])
+    if (Buffer.byteLength(change.own['Policy'] ?? '') > POLICY_BYTES_MAX) {
+      throw new SqsError('OverLimit', `A policy has at most ${POLICY_BYTES_MAX} bytes.`)
+    }
+    return change
   })
   return {}
 }

@@ -12,6 +12,7 @@ import {
 } from '../attributes.ts'
 import { ask, type Call, queueAt, queuesOf } from '../call.ts'
 import { invalidParameter, SqsError } from '../errors.ts'
+import { POLICY_BYTES_MAX } from '../limits.ts'
 import { isFifo } from '../mapping.ts'
 import type { Input, Output } from '../packets.ts'
 import { checkRedriveAllowPolicy, redriveChange } from '../redrive-policy.ts'
@@ -74,6 +75,9 @@ export function linkedChange(
   { queue, isFifoQueue, call, change }: Linked,
 ): AttributeChange {
   const { RedrivePolicy, RedriveAllowPolicy, Policy } = attributes
+  if (Policy && Buffer.byteLength(Policy) > POLICY_BYTES_MAX) {
+    throw invalidAttribute('Policy', `A policy has at most ${POLICY_BYTES_MAX} bytes.`)
+  }
   if (Policy && parsePolicy(Policy) === undefined) throw invalidAttribute('Policy')
   if (RedriveAllowPolicy) checkRedriveAllowPolicy(RedriveAllowPolicy)
   if (RedrivePolicy === undefined) return change
