@@ -4,10 +4,12 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { AttachedSession } from '../../core/attached-session.ts'
 import type { Message } from '../../core/message.ts'
 import { messageTo } from '../../testing/core-cluster.ts'
+import { cpuMsOf } from '../../testing/cpu-time.ts'
 import { MemoryStream } from '../../testing/memory-stream.ts'
 import { MqttBench } from '../../testing/mqtt-bench.ts'
 import { eventually, settle } from '../../testing/virtual-clock.ts'
 import { MqttConnection } from './connection.ts'
+import { Outbound } from './outbound.ts'
 import { MqttSession } from './session.ts'
 
 let bench: MqttBench
@@ -108,4 +110,13 @@ test.each([
   expect(session.state).toBe('connected')
   for (let sent = 0; sent < count; sent++) send(messageTo('t', '', { properties }))
   expect(session.state).not.toBe('connected')
+})
+
+test('the identifiers of many matching subscriptions are gathered in linear time', async () => {
+  const sendLive = vi.fn()
+  const subscriptions = Array(50_000).fill({ qos: 1, identifier: 1 })
+  const deliver = () =>
+    Outbound.prototype.deliver.call({ sendLive }, { qos: 1 } as Message, subscriptions)
+  expect(await cpuMsOf(deliver)).toBeLessThan(500)
+  expect(sendLive.mock.lastCall?.[1].identifiers).toHaveLength(subscriptions.length)
 })

@@ -155,12 +155,15 @@ export class Outbound {
   deliver(message: Message, subscriptions: readonly Subscription[]): void {
     const qos = effectiveQos(message, subscriptions)
     let retain = false
-    let identifiers = NONE
+    let found: number[] | undefined
     for (let i = 0; i < subscriptions.length; i++) {
       const subscription = subscriptions[i] as Subscription
       if (subscription.retainAsPublished) retain = message.retain
-      if (subscription.identifier !== 0) identifiers = [...identifiers, subscription.identifier]
+      if (subscription.identifier === 0) continue
+      if (found === undefined) found = [subscription.identifier]
+      else found.push(subscription.identifier)
     }
+    const identifiers = found ?? NONE
     if (qos === 0) {
       if (this.#isFull) this.#drop()
       else this.#write(message, { qos, retain, identifiers, packetId: 0, duplicate: false })
