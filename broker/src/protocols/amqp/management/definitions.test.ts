@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, expect, test } from 'vitest'
+import { cpuMsOf } from '../../../testing/cpu-time.ts'
 import { ManagementBench } from '../../../testing/management-bench.ts'
 
 type Definitions = Readonly<Record<string, readonly object[]>>
@@ -143,4 +144,13 @@ test("a user of Kafka's tools, who has no password, keeps its verifier through e
   expect(JSON.parse(bench.resources.get('user', '', 'kafka')?.value ?? '')).toEqual(user)
   await bench.ask('PUT', '/users/kafka', { body: { password_hash: '', tags: '' } })
   expect(bench.resources.get('user', '', 'kafka')?.value).not.toContain('scram')
+})
+
+test('many topic permissions of one user are gathered in linear time', async () => {
+  const body = { topic_permissions: Array(60_000).fill({ user: 'u', vhost: '/' }) }
+  const ask = async () => {
+    const answered = await bench.ask('POST', '/definitions', { body })
+    expect(answered.body).toMatchObject({ reason: expect.stringMatching('write is no regular') })
+  }
+  expect(await cpuMsOf(ask)).toBeLessThan(2_000)
 })

@@ -186,7 +186,9 @@ function topicPermissionsIn(call: Call): readonly EntryChange[] {
   const byUser = new Map<string, JsonObject[]>()
   for (const one of listIn(call, 'topic_permissions')) {
     const key = JSON.stringify([tenantNameOf(one), one['user']])
-    byUser.set(key, [...(byUser.get(key) ?? []), one])
+    const all = byUser.get(key)
+    if (all === undefined) byUser.set(key, [one])
+    else all.push(one)
   }
   return Array.from(byUser, ([key, all]) => {
     const [tenant, user] = JSON.parse(key) as [string, string]

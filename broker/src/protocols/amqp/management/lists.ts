@@ -17,7 +17,7 @@ export async function listed(
   items: readonly JsonObject[],
   complete: Complete = (item) => Promise.resolve(item),
 ): Promise<unknown> {
-  const sort = query.get('sort')
+  const sort = query.get('sort')?.split('.') ?? null
   const isLate = sort !== null && items.some((item) => at(item, sort) === undefined)
   const known = isLate ? await completed(items, complete) : items
   const sorted = sort === null ? known : sortedBy(known, sort, query.get('sort_reverse') === 'true')
@@ -72,16 +72,19 @@ function nameFilter(query: URLSearchParams): (item: JsonObject) => boolean {
   return ({ name }) => pattern(String(name))
 }
 
-/** `path`: names of fields within each other, with dots between them. */
-function at(item: JsonObject, path: string): unknown {
+/** `path`: names of fields within each other. */
+function at(item: JsonObject, path: readonly string[]): unknown {
   let value: unknown = item
-  for (const name of path.split('.')) value = isObject(value) ? value[name] : undefined
+  for (const name of path) {
+    if (!isObject(value)) return undefined
+    value = value[name]
+  }
   return value
 }
 
 function sortedBy(
   items: readonly JsonObject[],
-  path: string,
+  path: readonly string[],
   isReverse: boolean,
 ): readonly JsonObject[] {
   const order = (one: unknown, other: unknown): number => {
@@ -95,17 +98,31 @@ function sortedBy(
 
 function columnsOf(query: URLSearchParams, items: readonly JsonObject[]): readonly JsonObject[] {
   const paths = query.get('columns')?.split(',') ?? []
-  return paths.length === 0 ? items : items.map((item) => withOnly(item, paths))
+  return paths.length === 0 ? items : items.map(pickerOf(paths))
 }
 
-export function withOnly(item: JsonObject, paths: readonly string[]): JsonObject {
-  const found: Record<string, unknown> = {}
-  for (const [name, value] of Object.entries(item)) {
-    const inner = paths.flatMap((path) =>
-      path.startsWith(`${name}.`) ? [path.slice(name.length + 1)] : [],
-    )
-    if (paths.includes(name)) found[name] = value
-    else if (inner.length > 0 && isObject(value)) found[name] = withOnly(value, inner)
+type Picker = (item: JsonObject) => JsonObject
+
+/** A request may name thousands of columns, so they are searched once for each field's name and not for each item. */
+function pickerOf(paths: readonly string[]): Picker {
+  const wanted = new Set(paths)
+  const pickers = new Map<string, Picker | undefined>()
+  const within = (name: string): Picker | undefined => {
+    if (!pickers.has(name)) {
+      const prefix = `${name}.`
+      const inner = paths
+        .filter((path) => path.startsWith(prefix))
+        .map((path) => path.slice(prefix.length))
+      pickers.set(name, inner.length > 0 ? pickerOf(inner) : undefined)
+    }
+    return pickers.get(name)
   }
-  return found
+  return (item) => {
+    const found: Record<string, unknown> = {}
+    for (const [name, value] of Object.entries(item)) {
+      const picked = wanted.has(name) ? value : isObject(value) ? within(name)?.(value) : undefined
+      if (picked !== undefined) found[name] = picked
+    }
+    return found
+  }
 }
