@@ -44,8 +44,8 @@ const PROPERTIES = `${PROTOCOL}-properties`
 const SHORT_BYTES_MAX = 255
 const NO_BYTES = Buffer.alloc(0)
 
-/** Header by which this protocol tells queues when a message is due; wall clock, ms. Clients do not see it. */
-export const DELIVER_AT = 'x-robust-deliver-at'
+/** Earlier brokers wrote the due time into this header, so stored messages may still have it; wall clock, ms. */
+const DELIVER_AT = 'x-robust-deliver-at'
 
 /** The exchange that is the address space. */
 const ADDRESSES = 'amq.topic'

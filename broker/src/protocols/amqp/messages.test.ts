@@ -117,7 +117,7 @@ describe('a message', () => {
       expect([...(properties?.headers?.keys() ?? [])]).toEqual(['CC'])
   })
 
-  test('for an exchange that delays waits in its queue, which is told when it is due', async () => {
+  test('for an exchange that delays lives from when it is due, and gets no header for that time', async () => {
     await declare('q')
     const delays = { exchange: 'later', type: 'x-delayed-message' }
     await client.ask(1, 'exchange.declare', delays)
@@ -131,8 +131,7 @@ describe('a message', () => {
     client.publish(1, { exchange: 'later', routingKey: 'q', properties })
     await settle()
     const [stored] = bench.broker.queue('q')?.ready ?? []
-    const deliverAt = stored?.record.headers.find(([name]) => name === 'deliver-at')?.[1]
-    expect(Number(deliverAt)).toBe(bench.clock.wallMs() + 5_000)
+    expect(stored?.record.headers.map(([name]) => name)).not.toContain('deliver-at')
     const expiresAt = stored?.record.headers.find(([name]) => name === 'expires-at')?.[1]
     expect(Number(expiresAt)).toBe(bench.clock.wallMs() + 6_000)
     expect((await client.ask(1, 'basic.get', { queue: 'q' }))?.properties?.headers).toEqual(

@@ -24,7 +24,6 @@ import {
   argumentsOf,
   asBuffer,
   copiesIn,
-  DELIVER_AT,
   lifetimeMs,
   PublishedMessage,
   plainOf,
@@ -176,7 +175,7 @@ export class Publisher {
     const delayMs = isDelayed ? delayOf(said) : 0
     if (!isPlain) {
       const checked = this.#checked(given, said)
-      published.properties = delayMs > 0 ? delayed(checked, delayMs, nowMs) : checked
+      published.properties = delayMs > 0 ? delayed(checked, delayMs) : checked
     }
     const blind = said.headers?.get('BCC')
     const { properties } = published
@@ -410,12 +409,9 @@ function delayOf({ headers }: Properties): number {
   return Math.max(delayMs || 0, 0)
 }
 
-/** It waits in its queues until its time; what it asked for is told as what was done, negative. */
-function delayed(properties: Buffer, delayMs: number, nowMs: number): Buffer {
-  return changeHeaders(properties, {
-    [DELAY]: long(-delayMs),
-    [DELIVER_AT]: long(Math.ceil(nowMs + delayMs)),
-  })
+/** The route makes the message wait. Consumers see the delay negated, as in RabbitMQ. */
+function delayed(properties: Buffer, delayMs: number): Buffer {
+  return changeHeaders(properties, { [DELAY]: long(-delayMs) })
 }
 
 const NO_HEADERS = (): Arguments => ({})
