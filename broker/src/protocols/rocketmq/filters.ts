@@ -1,7 +1,7 @@
 /** Which messages a consumer wants: by tags, or by SQL92 over their properties. Compiled once for each text. */
 import type { StoredRecord } from '../../core/topics/topic-logs.ts'
 import { RocketMqError } from './errors.ts'
-import { propertyOf } from './mapping.ts'
+import { propertyOf, propertyReader } from './mapping.ts'
 import { EXPRESSION, PROPERTY, type SubscriptionData } from './packets.ts'
 
 export interface Filter {
@@ -40,7 +40,7 @@ export class Filters {
   #matcherOfSql(source: string): Matcher {
     try {
       const matches = this.#compile(source)
-      return (record) => matches((name) => propertyOf(record, name))
+      return (record) => matches(propertyReader(record))
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error)
       throw new RocketMqError('subscriptionParseFailed', `the filter ${source} is wrong: ${why}`)

@@ -167,6 +167,33 @@ export function propertyOf(record: StoredRecord, name: string): string | undefin
   return value && textOf(value)
 }
 
+/** Most filters have few terms, for which searching a record is cheaper than indexing it. */
+const SEARCHES_MAX = 8
+
+/** Answers like `propertyOf`, but a filter of many terms does not pay for the whole record with each. */
+export function propertyReader(record: StoredRecord): (name: string) => string | undefined {
+  let searches = 0
+  let index: ReadonlyMap<string, string> | undefined
+  return (name) => {
+    if (searches++ < SEARCHES_MAX) return propertyOf(record, name)
+    index ??= propertyIndex(record)
+    return index.get(name)
+  }
+}
+
+function propertyIndex(record: StoredRecord): ReadonlyMap<string, string> {
+  const index = new Map<string, string>()
+  for (const [name, value] of record.headers) {
+    const text = textOf(value)
+    index.set(name, text).set(PROPERTY_OF.get(name) ?? name, text)
+  }
+  for (const [name, text] of parseProperties(contentOf(record).apart)) {
+    if (isReserved(name)) index.set(name, text)
+  }
+  if (record.key !== null) index.set(PROPERTY.keys, textOf(record.key))
+  return index
+}
+
 function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes)
     ? bytes
