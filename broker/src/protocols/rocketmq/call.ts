@@ -12,7 +12,7 @@ import type { Fields, RemotingCommand } from './codec/remoting-command.ts'
 import { RocketMqError } from './errors.ts'
 import type { Filters } from './filters.ts'
 import type { KnownGroups } from './group-settings.ts'
-import { JSON_BYTES_MAX } from './limits.ts'
+import { CLIENT_CHARACTERS_MAX, JSON_BYTES_MAX } from './limits.ts'
 import type { Members } from './members.ts'
 import { fitsKey } from './names.ts'
 import type { Asker, Pacer } from './pacer.ts'
@@ -119,10 +119,20 @@ const GROUP_FIELDS = ['consumerGroup', 'group', 'groupName']
 export function textField({ command: { fields } }: Pick<Call, 'command'>, name: string): string {
   const value = fields[name]
   if (value !== undefined && GROUP_FIELDS.includes(name) && !fitsKey(value)) {
-    throw new RocketMqError('invalidParameter', `the custom field <${name}> has illegal characters`)
+    throw new RocketMqError(
+      'invalidParameter',
+      `the custom field <${name}> is too long or has illegal characters`,
+    )
   }
   if (value !== undefined) return value
   throw new RocketMqError('invalidParameter', `the custom field <${name}> is null`)
+}
+
+/** Throws RocketMqError invalidParameter. */
+export function clientIdOf(id: unknown): string {
+  if (typeof id === 'string' && id !== '' && id.length <= CLIENT_CHARACTERS_MAX) return id
+  const why = `a clientId has 1 to ${CLIENT_CHARACTERS_MAX} characters`
+  throw new RocketMqError('invalidParameter', why)
 }
 
 /** Absent: `otherwise`; undefined: it must be there. */

@@ -10,7 +10,7 @@ import { RocketMqError } from './errors.ts'
 import { ANNOUNCE_MS, CLIENT_SILENCE_MS } from './limits.ts'
 import { type LiteChange, LiteSubscriptions } from './lite-subscriptions.ts'
 import { encodeCheck } from './mapping.ts'
-import { Namesakes } from './namesakes.ts'
+import { Namesakes, withGroups } from './namesakes.ts'
 import type { ConsumerData, SubscriptionData } from './packets.ts'
 import type { Check } from './shards/halves.ts'
 
@@ -188,13 +188,14 @@ export class ClientTable {
   /** A client is there, with everything that it says of itself. */
   beat(client: Client, channel: Channel, mayDecide?: (topic: string) => boolean): void {
     const known = this.#here.get(client.clientId) ?? new Namesakes()
-    const before = known.beats.get(channel)?.client.consumers ?? []
-    known.beats.set(channel, { client, mayDecide, seenMs: this.#options.clock.nowMs() })
+    const before = known.beats.get(channel)?.groups
+    const seenMs = this.#options.clock.nowMs()
+    known.beats.set(channel, { ...withGroups(client), mayDecide, seenMs })
     this.#here.set(client.clientId, known)
     this.#announce([client.clientId])
     // The client may have asked this broker for its group before the news of it came, and would ask again only after 20 s.
     for (const { groupName } of client.consumers) {
-      if (!before.some((each) => each.groupName === groupName)) channel.groupChanged(groupName)
+      if (!before?.has(groupName)) channel.groupChanged(groupName)
     }
   }
 
@@ -229,7 +230,7 @@ export class ClientTable {
       const producers = client.producers.filter((group) => group !== producer)
       const consumers = client.consumers.filter(({ groupName }) => groupName !== consumer)
       if (producers.length + consumers.length === 0) beats.delete(channel)
-      else beats.set(channel, { ...beat, client: { ...client, producers, consumers } })
+      else beats.set(channel, { ...beat, ...withGroups({ ...client, producers, consumers }) })
     }
     this.#announce([clientId])
   }

@@ -9,7 +9,10 @@ import { words } from './http2/frames.ts'
 import {
   ACKNOWLEDGED_MAX,
   BATCH_ENTRIES_MAX,
+  CLIENT_CHARACTERS_MAX,
+  CLIENT_GROUPS_MAX,
   JSON_BYTES_MAX,
+  KEY_CHARACTERS_MAX,
   LOCKED_MAX,
   PACED_AT_ONCE,
   REQUEST_BYTES_AT_ONCE,
@@ -117,6 +120,9 @@ test('a flood of requests is read over several turns', async () => {
 const lease = (b: string) => ({ c: 'g', t: 't', q: 0, so: 0, pt: 1, rq: 1, b })
 const queues = Array(LOCKED_MAX + 1).fill({ topic: 't', queueId: 0 })
 const locks = { consumerGroup: 'g', clientId: 'c', mqSet: queues }
+const longId = 'c'.repeat(CLIENT_CHARACTERS_MAX + 1)
+const longGroup = 'g'.repeat(KEY_CHARACTERS_MAX + 1)
+const groups = Array(CLIENT_GROUPS_MAX + 1).fill({ groupName: 'g' })
 const batch = Buffer.alloc(23 * (BATCH_ENTRIES_MAX + 1), words(23, 0, 0, 0, 1, 0).subarray(0, 23))
 
 test.each([
@@ -126,6 +132,12 @@ test.each([
   ['names at most', 'unlockQueues', {}, locks],
   ['a lock has a group', 'lockQueues', {}, { ...locks, consumerGroup: 'g'.repeat(999), mqSet: [] }],
   ['the body has more', 'heartBeat', {}, { clientID: 'c'.repeat(JSON_BYTES_MAX) }],
+  ['a clientId has', 'heartBeat', {}, { clientID: longId }],
+  ['a clientId has', 'lockQueues', {}, { ...locks, clientId: longId, mqSet: [] }],
+  ['groups of each kind', 'heartBeat', {}, { clientID: 'c', consumerDataSet: groups }],
+  ['groups of each kind', 'heartBeat', {}, { clientID: 'c', producerDataSet: groups }],
+  ['too long', 'batchAck', {}, { acks: [{ ...lease('Aw=='), c: longGroup }] }],
+  ['too long', 'popMessage', { consumerGroup: longGroup, pollTime: '0' }, {}],
   ['properties are longer', 'sendMessage', { properties: 'a\u0001b\u0002'.repeat(9_000) }, {}],
   ['a batch has at most', 'sendMessage', { batch: 'true' }, batch],
 ] as const)('"%s" refuses too large a %s', async (why, name, fields, body) => {
@@ -144,4 +156,19 @@ test('messages that are sent back are read few at a time, and none is refused', 
   await bench.logs.clock.advance(1_000)
   await commits(20)
   expect(asked.map((opaque) => client.answerTo(opaque)?.code)).toEqual(asked.map(() => 0))
+})
+
+test('heartbeats look at each of their groups only a few times', () => {
+  let looks = 0
+  const consumers = Array.from({ length: 1_000 }, (_, at) => ({
+    get groupName() {
+      looks++
+      return `g${at}`
+    },
+  }))
+  const said = { clientId: 'c', remote: '', version: 0, producers: [], consumers }
+  const channel = { groupChanged: () => undefined, checkTransaction: () => undefined }
+  bench.services.clients.beat(said, channel)
+  bench.services.clients.beat(said, channel)
+  expect(looks).toBeLessThan(30 * consumers.length)
 })

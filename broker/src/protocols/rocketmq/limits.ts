@@ -11,6 +11,12 @@ export const BODY_BYTES_MAX = 4 * 1024 * 1024
 export const TOPIC_CONFIG = { 'batch-bytes-max': BODY_BYTES_MAX }
 export const TOPIC_CHARACTERS_MAX = 127
 export const GROUP_CHARACTERS_MAX = 255
+/** A group's name goes to the owner of each queue that a request is about. This leaves room for a namespace. */
+export const KEY_CHARACTERS_MAX = 1_024
+/** Every broker keeps a client's id for minutes, and each of its locks stores it. */
+export const CLIENT_CHARACTERS_MAX = 1_024
+/** Every broker keeps the groups of a heartbeat. Java's consumers fill `JSON_BYTES_MAX` with fewer. */
+export const CLIENT_GROUPS_MAX = 16_384
 
 /** Bytes of requests of a connection that are not answered yet; behind them the socket is not read. */
 export const REQUEST_BYTES_AT_ONCE = 32 * 1024 * 1024

@@ -3,7 +3,9 @@
  * queue's number is that of the partition: whoever loses the one tries the next. Only the first one is read from, so
  * that consumers see each queue once.
  */
+
 import type { Wide } from './codec/stored-message.ts'
+import { KEY_CHARACTERS_MAX } from './limits.ts'
 
 export const CLUSTER = 'DefaultCluster'
 /** Sorted by clients in this order. */
@@ -46,7 +48,7 @@ export function isName(name: string, charactersMax: number): boolean {
 
 /** NUL parts the names in a key, and storage refuses half of a surrogate pair. */
 export function fitsKey(name: string): boolean {
-  return !/[\0\p{Surrogate}]/u.test(name)
+  return name.length <= KEY_CHARACTERS_MAX && !/[\0\p{Surrogate}]/u.test(name)
 }
 
 /** The place of a message. `mark`: of its topic, 11 bits; who knows the name can check it. */

@@ -7,10 +7,16 @@ import type { Channel, Client } from './clients.ts'
 
 export interface Heartbeat {
   readonly client: Client
+  /** The names of the client's groups of consumers, of which it may have thousands. */
+  readonly groups: ReadonlySet<string>
   /** The topics whose transactions the connection may be asked about; undefined: none. */
   readonly mayDecide: ((topic: string) => boolean) | undefined
   /** Monotonic, ms. */
   readonly seenMs: number
+}
+
+export function withGroups(client: Client): Pick<Heartbeat, 'client' | 'groups'> {
+  return { client, groups: new Set(client.consumers.map(({ groupName }) => groupName)) }
 }
 
 export class Namesakes {
@@ -34,7 +40,7 @@ export class Namesakes {
 
   /** The connections of a group of consumers. */
   consumersOf(group: string | undefined): Channel[] {
-    return this.#where(({ client }) => client.consumers.some((each) => each.groupName === group))
+    return this.#where(({ groups }) => group !== undefined && groups.has(group))
   }
 
   /** The connections that may be asked about a transaction. Anybody can name a group, and a check has the whole message. */

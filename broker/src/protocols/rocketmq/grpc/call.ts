@@ -86,7 +86,7 @@ function isSignatureOf(text: string, secret: string, signature: string): boolean
 export function nameOf(resource: Resource | undefined, code: Code): string {
   if (!resource?.name) throw new GrpcError(code, 'the name is missing')
   const name = fullNameOf(resource)
-  if (!fitsKey(name)) throw new GrpcError(code, 'the name has illegal characters')
+  if (!fitsKey(name)) throw new GrpcError(code, 'the name is too long or has illegal characters')
   return name
 }
 

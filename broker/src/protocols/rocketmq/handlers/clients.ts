@@ -3,6 +3,7 @@ import {
   type Answer,
   authorize,
   type Call,
+  clientIdOf,
   jsonAnswer,
   jsonBody,
   textField,
@@ -10,7 +11,7 @@ import {
 } from '../call.ts'
 import { RocketMqError } from '../errors.ts'
 import { filterOf } from '../filters.ts'
-import { GROUP_CHARACTERS_MAX } from '../limits.ts'
+import { CLIENT_GROUPS_MAX, GROUP_CHARACTERS_MAX } from '../limits.ts'
 import { isName, retryTopicOf } from '../names.ts'
 import type { ConsumerData, HeartbeatData, SubscriptionData } from '../packets.ts'
 
@@ -22,6 +23,10 @@ export function heartBeat(call: Call): Answer {
   if (typeof clientID !== 'string' || !isList(producerDataSet) || !isList(consumerDataSet)) {
     throw new RocketMqError('invalidParameter', 'a heartbeat has a clientID and lists of groups')
   }
+  if (Math.max(producerDataSet.length, consumerDataSet.length) > CLIENT_GROUPS_MAX) {
+    const why = `a heartbeat has at most ${CLIENT_GROUPS_MAX} groups of each kind`
+    throw new RocketMqError('invalidParameter', why)
+  }
   const consumers = consumerDataSet.map(checked)
   // A member is left queues by the others, and its filter holds for them.
   for (const { groupName, subscriptionDataSet = [] } of consumers) {
@@ -30,7 +35,7 @@ export function heartBeat(call: Call): Answer {
   }
   services.clients.beat(
     {
-      clientId: clientID,
+      clientId: clientIdOf(clientID),
       remote: `${remote.address}:${remote.port}`,
       version: command.version,
       language: command.language,

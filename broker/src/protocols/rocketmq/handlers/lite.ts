@@ -1,5 +1,13 @@
 /** Lite topics over Remoting: subscriptions, and messages under a lease. They are acknowledged like those of any pop. */
-import { type Answer, authorize, type Call, jsonBody, numberField, textField } from '../call.ts'
+import {
+  type Answer,
+  authorize,
+  type Call,
+  clientIdOf,
+  jsonBody,
+  numberField,
+  textField,
+} from '../call.ts'
 import { parseProperties, readOne } from '../codec/stored-message.ts'
 import { RocketMqError } from '../errors.ts'
 import { GROUP_CHARACTERS_MAX } from '../limits.ts'
@@ -31,8 +39,6 @@ const ACTIONS = new Map<unknown, LiteChange['action']>([
 const POLICY = { min: 1, max: 2 } as const
 /** Apache's client sends one in a request. */
 const SUBSCRIPTIONS_MAX = 64
-/** Every broker keeps the id for minutes. */
-const CLIENT_CHARACTERS_MAX = 1_024
 
 export async function liteSubscription(call: Call): Promise<Answer> {
   const { subscriptionSet: all } = jsonBody<{ subscriptionSet?: unknown }>(call)
@@ -64,13 +70,6 @@ function wishIn(call: Call, { topic, group, liteTopicSet = [], ...given }: Subsc
     lites: liteTopicSet.map(liteName),
     at: beginningOf(given),
   }
-}
-
-/** Throws RocketMqError invalidParameter. */
-function clientIdOf(id: unknown): string {
-  if (typeof id === 'string' && id !== '' && id.length <= CLIENT_CHARACTERS_MAX) return id
-  const why = `a clientId has 1 to ${CLIENT_CHARACTERS_MAX} characters`
-  throw new RocketMqError('invalidParameter', why)
 }
 
 function beginningOf({ offsetOption }: Subscription): Beginning | undefined {

@@ -1,6 +1,6 @@
 /** Locks of queues, by which a group reads in order. */
 import type { Topic } from '../../../core/topics/topic-logs.ts'
-import { type Answer, authorize, type Call, jsonAnswer, jsonBody } from '../call.ts'
+import { type Answer, authorize, type Call, clientIdOf, jsonAnswer, jsonBody } from '../call.ts'
 import { RocketMqError } from '../errors.ts'
 import { GROUP_CHARACTERS_MAX, LOCKED_MAX, REQUEST_OVERHEAD_BYTES } from '../limits.ts'
 import { isName } from '../names.ts'
@@ -14,8 +14,7 @@ interface Wanted {
 
 /** Throws RocketMqError: invalidParameter, noPermission. */
 function wantedIn(call: Call): Wanted {
-  const wanted = jsonBody<Wanted>(call)
-  const { consumerGroup, clientId, mqSet } = wanted
+  const { consumerGroup, clientId, mqSet } = jsonBody<Wanted>(call)
   const isGood =
     typeof consumerGroup === 'string' &&
     isName(consumerGroup, GROUP_CHARACTERS_MAX) &&
@@ -28,7 +27,7 @@ function wantedIn(call: Call): Wanted {
   }
   call.charge(mqSet.length * REQUEST_OVERHEAD_BYTES)
   for (const { topic } of mqSet) authorize(call, 'read', String(topic))
-  return wanted
+  return { consumerGroup, clientId: clientIdOf(clientId), mqSet }
 }
 
 function queueOf({ services }: Call, { topic, queueId }: MessageQueue): Topic | undefined {

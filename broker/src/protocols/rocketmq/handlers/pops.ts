@@ -181,11 +181,13 @@ async function acknowledge(
   { c, t, q, pt, rq }: Acknowledgement,
   offsets: readonly number[],
 ): Promise<void> {
-  const fields = { topic: String(t), queueId: String(q) }
-  const { topic, partition } = readQueue({ ...call, command: { ...call.command, fields } })
+  const fields = { topic: String(t), queueId: String(q), consumerGroup: String(c) }
+  const single = { ...call, command: { ...call.command, fields } }
+  const { topic, partition } = readQueue(single)
+  const group = textField(single, 'consumerGroup')
   const { topics, calls, counts } = call.services
   const shard = topics.shardOf(topic, partition)
-  const lease = { group: String(c), topic: topic.id, partition, lease: `${pt}-${rq}` }
+  const lease = { group, topic: topic.id, partition, lease: `${Number(pt)}-${Number(rq)}` }
   const settled = offsets.map((offset) =>
     calls.ask(shard, ['settle', { offset, verdict: 'accept', ...lease }]),
   )
