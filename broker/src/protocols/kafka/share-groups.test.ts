@@ -283,6 +283,8 @@ describe('records', () => {
     ['of another member', 'b', acks(0, 0, 1), ERROR.INVALID_RECORD_STATE],
     ['that were not given', 'a', acks(0, 5, 1), ERROR.INVALID_RECORD_STATE],
     ['in the wrong order', 'a', acks(1, 0, 1), ERROR.INVALID_REQUEST],
+    ['in ranges that overlap', 'a', [...acks(0, 1, 1), ...acks(1, 1, 1)], ERROR.INVALID_REQUEST],
+    ['in ranges that descend', 'a', [...acks(1, 1, 1), ...acks(0, 0, 1)], ERROR.INVALID_REQUEST],
     ['with too few types', 'a', acks(0, 2, 1, 1), ERROR.INVALID_REQUEST],
     ['with an unknown type', 'a', acks(0, 0, 9), ERROR.INVALID_REQUEST],
   ])('are not acknowledged %s', async (_, member, given, errorCode) => {
@@ -291,6 +293,16 @@ describe('records', () => {
     await fetch('a', 0)
     if (member === 'b') await fetch('b', 0)
     expect(await acknowledge(member, 1, given)).toBe(errorCode)
+  })
+
+  test('are not acknowledged twice by naming their partition twice', async () => {
+    await produce(['a=1', 'a=2'])
+    await beat('a', 0)
+    await fetch('a', 0)
+    const { topics } = fetching('a', 1, {}, acks(0, 1, 1))
+    const { partition } = await fetch('a', 1, { topics: [...topics, ...topics] })
+    expect(partition?.acknowledgeErrorCode).toBe(ERROR.INVALID_REQUEST)
+    expect(await acknowledge('a', 2, [...acks(0, 0, 1), ...acks(1, 1, 1)])).toBe(ERROR.NONE)
   })
 
   test('are read in a session: its epochs go up, and it ends with what it has', async () => {

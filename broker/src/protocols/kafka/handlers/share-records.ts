@@ -125,13 +125,18 @@ async function settleAll(
   session: ShareSession,
   { topics, isRenewAck }: Pick<AckRequest, 'topics' | 'isRenewAck'>,
 ): Promise<Settled> {
-  const asked = topics.flatMap(({ topicId, partitions }) =>
-    partitions
-      .filter(({ acknowledgementBatches }) => acknowledgementBatches.length > 0)
-      .map(({ index, acknowledgementBatches }) => ({ topicId, index, acknowledgementBatches })),
-  )
-  const settled = asked.map(async ({ topicId, index, acknowledgementBatches: batches }) => {
-    const [key, place] = placeOf(topicId, index)
+  // The mentions of a partition are joined, so that repeating it does not get around `isAscending`.
+  const asked = new Map<string, { place: SharedPlace; batches: AckBatch[] }>()
+  for (const { topicId, partitions } of topics) {
+    for (const { index, acknowledgementBatches } of partitions) {
+      if (acknowledgementBatches.length === 0) continue
+      const [key, place] = placeOf(topicId, index)
+      const batches = asked.get(key)?.batches ?? []
+      for (const batch of acknowledgementBatches) batches.push(batch)
+      asked.set(key, { place, batches })
+    }
+  }
+  const settled = Array.from(asked, async ([key, { place, batches }]) => {
     const share = session.opened.get(key)
     const errorCode = await settle(call, { session, share, place }, { batches, isRenewAck })
     return [key, { ...place, errorCode }] as const
@@ -154,11 +159,16 @@ async function settle(
   if (share === undefined) return ERROR.INVALID_RECORD_STATE
   const verdicts = batches.map((batch) => verdictsOf(batch, isRenewAck))
   const known = verdicts.filter((one) => one !== undefined)
-  if (known.length < verdicts.length) return ERROR.INVALID_REQUEST
+  if (known.length < verdicts.length || !isAscending(batches)) return ERROR.INVALID_REQUEST
   const renews = known.some(({ verdicts: each }) => each.includes('renew'))
   const { mayRenew } = call.services.groupConfigs.shares(session.group)
   if (renews && !mayRenew) return ERROR.INVALID_RECORD_STATE
   return OUTCOMES[await share.settle(session.member, known)]
+}
+
+/** Kafka demands ranges in order and without overlap, so one request visits each record once. */
+function isAscending(batches: readonly AckBatch[]): boolean {
+  return batches.every(({ firstOffset }, at) => firstOffset > (batches[at - 1]?.lastOffset ?? -1))
 }
 
 const OUTCOMES = {
