@@ -56,6 +56,8 @@ export const SHARE_SESSIONS_MAX = 10_000
 export const SHARE_SESSION_PARTITIONS_MAX = 100_000
 /** Assignors that a member of a classic group offers. */
 export const MEMBER_PROTOCOLS_MAX = 32
+/** Kafka Streams allows 5 tags that keep the copies of a task apart. The assignor has one bit of a word for each. */
+export const RACK_TAGS_MAX = 32
 export const SUBTOPOLOGIES_MAX = 1_000
 /** How often a topology names a topic. */
 export const TOPOLOGY_TOPICS_MAX = 10_000

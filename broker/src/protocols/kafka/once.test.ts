@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { KafkaBench } from '../../testing/kafka-fixtures.ts'
-import { DESCRIBE_CONFIGS } from './codec/admin-apis.ts'
+import { DESCRIBE_CONFIGS, LIST_CONFIG_RESOURCES } from './codec/admin-apis.ts'
 import type { Api } from './codec/api.ts'
 import { CONSUMER_GROUP_DESCRIBE } from './codec/consumer-group-apis.ts'
 import { DESCRIBE_GROUPS, OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from './codec/group-apis.ts'
@@ -20,6 +20,7 @@ test.each([
     { resources: { resourceType: 2, resourceName: 'orders', configNames: null } },
     'results',
   ],
+  [LIST_CONFIG_RESOURCES, { resourceTypes: 2 }, 'configResources'],
   [DESCRIBE_GROUPS, { groups: 'g' }, 'groups'],
   [CONSUMER_GROUP_DESCRIBE, { groupIds: 'g' }, 'groups'],
   [SHARE_GROUP_DESCRIBE, { groupIds: 'g' }, 'groups'],

@@ -7,7 +7,7 @@ import { BrokerError } from '../../../core/errors.ts'
 import type { Actor } from '../../../core/ports/audit.ts'
 import type { DeliveryLimits } from '../../../core/shares/share-partitions.ts'
 import { CONFIG_SOURCE, CONFIG_TYPE, type ShownConfig, shownConfig } from '../configs.ts'
-import { GROUP_NAME_BYTES_MAX } from '../limits.ts'
+import { GROUP_NAME_BYTES_MAX, RACK_TAGS_MAX } from '../limits.ts'
 import { durationMs } from './duration.ts'
 import type { StreamsSettings } from './streams-group.ts'
 
@@ -131,6 +131,8 @@ const tags = config(
   ['', 'Tags of clients in which the copies of a task should differ.'],
   (text, name) => {
     const all = listOf(text)
+    if (all.length > RACK_TAGS_MAX)
+      return `${name} must not have more than ${RACK_TAGS_MAX} tag keys.`
     return new Set(all).size < all.length
       ? `${name} must not contain duplicate tag keys.`
       : undefined

@@ -89,7 +89,7 @@ export function describeConfigs(
   call: Call,
   request: DescribeRequest,
 ): ResponseOf<typeof DESCRIBE_CONFIGS> {
-  const resources = once(request.resources, (one) => `${one.resourceType} ${one.resourceName}`)
+  const resources = once(request.resources, keyOf)
   const results = resources.map((asked) => {
     const { resourceType, resourceName, configNames } = asked
     const named = { resourceType, resourceName }
@@ -125,17 +125,31 @@ export async function alterConfigs(
   call: Call,
   { resources, validateOnly }: RequestOf<typeof ALTER_CONFIGS>,
 ): Promise<ResponseOf<typeof ALTER_CONFIGS>> {
+  const repeat = repeatsIn(resources)
   const results = await Promise.all(
     resources.map(async ({ resourceType, resourceName, configs }) => {
       const changes = configs.map(({ name, value }): Change => [name, value])
       const asked = { resourceType, resourceName, changes, validateOnly }
       const edit = () => changed(new Map(), changes)
       const editGroup = () => changedGroup({}, changes)
-      const altered = malformed(configs) ?? (await alter(call, { ...asked, edit, editGroup }))
+      const altered =
+        repeat(asked) ?? malformed(configs) ?? (await alter(call, { ...asked, edit, editGroup }))
       return { ...altered, resourceType, resourceName }
     }),
   )
   return { throttleTimeMs: 0, results }
+}
+
+function keyOf({ resourceType, resourceName }: Resource): string {
+  return `${resourceType} ${resourceName}`
+}
+
+const REPEATED = failed(ERROR.INVALID_REQUEST, 'Each resource must appear at most once.')
+
+/** Refuses a resource that is named twice, as Kafka does: each mention would rewrite all of its settings. */
+function repeatsIn(resources: readonly Resource[]): (one: Resource) => Failure | undefined {
+  const twice = repeated(resources.map(keyOf))
+  return (one) => (twice.has(keyOf(one)) ? REPEATED : undefined)
 }
 
 type Change = readonly [name: string, value: string | null]
@@ -180,6 +194,7 @@ export async function incrementalAlterConfigs(
   call: Call,
   { resources, validateOnly }: IncrementalRequest,
 ): Promise<ResponseOf<typeof INCREMENTAL_ALTER_CONFIGS>> {
+  const repeat = repeatsIn(resources)
   const results = await Promise.all(
     resources.map(async ({ resourceType, resourceName, configs }) => {
       // That a setting is to be as usual is so of a broker's already.
@@ -190,7 +205,7 @@ export async function incrementalAlterConfigs(
       const edit = (given: Texts) => operated(given, configs)
       const editGroup = (given: GroupConfigValues) => operatedGroup(given, configs)
       const asked = { resourceType, resourceName, edit, editGroup, changes, validateOnly }
-      const altered = malformed(configs) ?? (await alter(call, asked))
+      const altered = repeat(asked) ?? malformed(configs) ?? (await alter(call, asked))
       return { ...altered, resourceType, resourceName }
     }),
   )
@@ -208,7 +223,7 @@ function operated(given: Texts, operations: readonly Operation[]): Texts | strin
     else if (config?.values.type !== CONFIG_TYPE.list) return `${name} is no list`
     else if (operation === APPEND) changes.push([name, [...now, ...parts].join(',')])
     else if (operation === SUBTRACT) {
-      changes.push([name, now.filter((part) => !parts.includes(part)).join(',')])
+      changes.push([name, without(now, parts).join(',')])
     } else return `there is no operation ${operation}`
   }
   return changed(given, changes)
@@ -223,10 +238,15 @@ function operatedGroup(
     if (operation === SET) return [name, value ?? '']
     if (!isList(name)) throw new BrokerError('REFUSED', `${name} is no list`)
     const [now, parts] = [listOf(given[name] ?? ''), listOf(value ?? '')]
-    const rest = now.filter((part) => !parts.includes(part))
+    const rest = without(now, parts)
     return [name, (operation === APPEND ? [...rest, ...parts] : rest).join(',')]
   })
   return changedGroup(given, changes)
+}
+
+function without(list: readonly string[], parts: readonly string[]): readonly string[] {
+  const unwanted = new Set(parts)
+  return list.filter((part) => !unwanted.has(part))
 }
 
 function changedGroup(given: GroupConfigValues, changes: readonly Change[]): GroupConfigValues {
@@ -293,7 +313,7 @@ export function listConfigResources(
   const known = [TOPIC, BROKER, CLIENT_METRICS, GROUP]
   // Before version 1 it is about metrics of clients only.
   const asked = call.header.version === 0 ? [CLIENT_METRICS] : resourceTypes
-  const types = asked.length === 0 ? known : asked
+  const types = asked.length === 0 ? known : once(asked)
   if (!types.every((type) => known.includes(type))) {
     return { throttleTimeMs: 0, errorCode: ERROR.UNSUPPORTED_VERSION, configResources: [] }
   }

@@ -18,9 +18,9 @@ export async function listGroups(
       groupState: group.summary.state,
       groupType: group.kind,
     }))
+    const [hasState, hasType] = [matcherOf(statesFilter), matcherOf(typesFilter)]
     const listed = groups.filter(
-      ({ groupState, groupType }) =>
-        passes(statesFilter, groupState) && passes(typesFilter, groupType),
+      ({ groupState, groupType }) => hasState(groupState) && hasType(groupType),
     )
     return { throttleTimeMs: 0, errorCode: ERROR.NONE, groups: listed }
   } catch (error) {
@@ -29,9 +29,9 @@ export async function listGroups(
   }
 }
 
-function passes(filter: readonly string[], value: string): boolean {
-  if (filter.length === 0) return true
-  return filter.some((wanted) => wanted.toLowerCase() === value.toLowerCase())
+function matcherOf(filter: readonly string[]): (value: string) => boolean {
+  const wanted = new Set(filter.map((name) => name.toLowerCase()))
+  return (value) => wanted.size === 0 || wanted.has(value.toLowerCase())
 }
 
 export async function deleteGroups(

@@ -123,7 +123,7 @@ export function listTransactions(
   request: RequestOf<typeof LIST_TRANSACTIONS>,
 ): ResponseOf<typeof LIST_TRANSACTIONS> {
   const known: readonly string[] = [...Object.values(STATES), ...OTHER_STATES]
-  const nowMs = services.clock.wallMs()
+  const isWanted = matcherOf(request, services.clock.wallMs())
   const { transactionalIdPattern: pattern } = request
   const matches = pattern === null || pattern === '' ? () => true : namePattern(pattern)
   if (matches === undefined) {
@@ -135,7 +135,7 @@ export function listTransactions(
     .flatMap((coordinator) => [...coordinator.all()])
     .filter(({ id }) => tenantOfName(id) === services.topics.tenant)
     .map((transaction) => ({ ...transaction, id: unqualified(transaction.id) }))
-    .filter((transaction) => isWanted(transaction, request, nowMs) && matches(transaction.id))
+    .filter((transaction) => isWanted(transaction) && matches(transaction.id))
   return {
     throttleTimeMs: 0,
     errorCode: ERROR.NONE,
@@ -148,17 +148,18 @@ export function listTransactions(
   }
 }
 
-function isWanted(
-  { state, producerId, startedAtMs }: Transaction,
-  request: RequestOf<typeof LIST_TRANSACTIONS>,
+function matcherOf(
+  { stateFilters, producerIdFilters, durationFilterMs }: RequestOf<typeof LIST_TRANSACTIONS>,
   nowMs: number,
-): boolean {
-  const { stateFilters, producerIdFilters, durationFilterMs } = request
-  if (stateFilters.length > 0 && !stateFilters.includes(STATES[state])) return false
-  if (producerIdFilters.length > 0 && !producerIdFilters.includes(producerId)) return false
-  if (durationFilterMs < 0) return true
-  const isRunning = state === 'ongoing' || state === 'committing' || state === 'aborting'
-  return isRunning && nowMs - startedAtMs > durationFilterMs
+): (transaction: Transaction) => boolean {
+  const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)]
+  return ({ state, producerId, startedAtMs }) => {
+    if (states.size > 0 && !states.has(STATES[state])) return false
+    if (producerIds.size > 0 && !producerIds.has(producerId)) return false
+    if (durationFilterMs < 0) return true
+    const isRunning = state === 'ongoing' || state === 'committing' || state === 'aborting'
+    return isRunning && nowMs - startedAtMs > durationFilterMs
+  }
 }
 
 type Markers = ResponseOf<typeof WRITE_TXN_MARKERS>['markers']
