@@ -31,11 +31,19 @@ export const ASSIGNORS: Readonly<Record<AssignorName, (input: AssignorInput) => 
   range,
 }
 
+/** The partitions of each reader, by topic. A search for the least loaded one then needs no look-ups. */
+type Readers = ReadonlyMap<string, readonly Set<string>[]>
+
 /** Equal numbers for all that read the same, with as few moves as that needs. */
 function uniform({ members, partitions }: AssignorInput): Assigned {
   const sorted = inOrder(members)
   const assigned = new Map<string, Set<string>>(sorted.map(({ id }) => [id, new Set<string>()]))
-  const readers = readersOf(sorted, partitions)
+  const readers: Readers = new Map(
+    Array.from(readersOf(sorted, partitions), ([topicId, ids]) => [
+      topicId,
+      ids.map((id) => assigned.get(id) ?? new Set<string>()),
+    ]),
+  )
   const taken = new Set<string>()
   for (const { id, topics, before } of sorted) {
     for (const key of before) {
@@ -49,11 +57,10 @@ function uniform({ members, partitions }: AssignorInput): Assigned {
     for (let partition = 0; partition < count; partition++) {
       const key = partitionKey(topicId, partition)
       if (taken.has(key)) continue
-      const least = leastLoaded(readers.get(topicId) ?? [], assigned)
-      if (least !== undefined) assigned.get(least)?.add(key)
+      leastLoaded(readers.get(topicId) ?? [])?.add(key)
     }
   }
-  balance(sorted, readers, assigned)
+  balance([...assigned.values()], readers)
   return assigned
 }
 
@@ -61,35 +68,25 @@ function uniform({ members, partitions }: AssignorInput): Assigned {
  * Moves partitions one by one from those with the most to those with at least two fewer, until there are none. Whoever
  * has the most comes first, so that nobody gives what another would have to give back.
  */
-function balance(
-  members: readonly AssignedMember[],
-  readers: ReadonlyMap<string, readonly string[]>,
-  assigned: ReadonlyMap<string, Set<string>>,
-): void {
-  const loads = members.map(({ id }) => assigned.get(id) ?? new Set<string>())
+function balance(loads: readonly Set<string>[], readers: Readers): void {
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
     for (let level = Math.max(...loads.map(({ size }) => size)); level > 1; level--) {
       for (const has of loads) {
-        if (has.size === level && giveOne(has, readers, assigned)) hasMoved = true
+        if (has.size === level && giveOne(has, readers)) hasMoved = true
       }
     }
   }
 }
 
 /** False: whoever could have one has nearly as many. */
-function giveOne(
-  has: Set<string>,
-  readers: ReadonlyMap<string, readonly string[]>,
-  assigned: ReadonlyMap<string, Set<string>>,
-): boolean {
+function giveOne(has: Set<string>, readers: Readers): boolean {
   const looked = new Set<string>()
   for (const key of has) {
     const topicId = topicOfKey(key)
     if (looked.has(topicId)) continue
     looked.add(topicId)
-    const least = leastLoaded(readers.get(topicId) ?? [], assigned)
-    const target = least === undefined ? undefined : assigned.get(least)
+    const target = leastLoaded(readers.get(topicId) ?? [])
     if (target === undefined || target.size + 2 > has.size) continue
     has.delete(key)
     target.add(key)
@@ -143,17 +140,13 @@ function partitionsOf(key: string, partitions: ReadonlyMap<string, number>): num
   return partitions.get(topicOfKey(key)) ?? 0
 }
 
-function leastLoaded(
-  readers: readonly string[],
-  assigned: ReadonlyMap<string, PartitionSet>,
-): string | undefined {
-  let least: string | undefined
+function leastLoaded(readers: readonly Set<string>[]): Set<string> | undefined {
+  let least: Set<string> | undefined
   let load = Number.POSITIVE_INFINITY
-  for (const id of readers) {
-    const size = assigned.get(id)?.size ?? 0
-    if (size >= load) continue
-    least = id
-    load = size
+  for (const has of readers) {
+    if (has.size >= load) continue
+    least = has
+    load = has.size
   }
   return least
 }

@@ -55,6 +55,22 @@ describe('assignTasks', () => {
     }
   })
 
+  test('does not look up the tasks and tags of every member for every task', () => {
+    let looks = 0
+    const counting: ProxyHandler<TaskMember> = {
+      get(target, key) {
+        looks++
+        return Reflect.get(target, key)
+      },
+    }
+    const how = { tasks: new Map([['0', 1_000]]), apart: ['zone'] }
+    const members = Array.from({ length: 50 }, (_, at) => member(`m${at}`))
+    const before = assign(members, 2, how)
+    const watched = members.map((one) => new Proxy({ ...one, ...before.get(one.id) }, counting))
+    assign(watched, 2, how)
+    expect(looks).toBeLessThan(100 * members.length)
+  })
+
   test('runs each task once, evenly, with its copies in other processes, and changes nothing without need', () => {
     const processes = fc.array(fc.integer({ min: 0, max: 4 }), { minLength: 1, maxLength: 8 })
     fc.assert(

@@ -2,6 +2,7 @@
  * The task assignor of streams groups (KIP-1071): each task runs at one member, with copies of its state at members of
  * other processes. Pure, and the same for the same input in any order of members.
  */
+import { RACK_TAGS_MAX } from '../limits.ts'
 import { ASSIGNORS } from './assignors.ts'
 import { type PartitionSet, partitionKey } from './partition-set.ts'
 
@@ -35,13 +36,15 @@ export interface AssignedTasks {
 /** Tasks by member id. */
 export function assignTasks(input: TaskAssignorInput): ReadonlyMap<string, AssignedTasks> {
   const { members, tasks } = input
+  const topics = new Set(tasks.keys())
+  const running = new Set(members.flatMap(({ active }) => [...active]))
   const active = ASSIGNORS.uniform({
     partitions: tasks,
     members: members.map(({ id, order, ...member }) => ({
       id,
       order,
-      topics: new Set(tasks.keys()),
-      before: new Set([...member.active, ...inherited(member.standby, members)]),
+      topics,
+      before: new Set([...member.active, ...inherited(member.standby, running)]),
     })),
   })
   const standby = assignStandbys(input, active)
@@ -54,43 +57,84 @@ export function assignTasks(input: TaskAssignorInput): ReadonlyMap<string, Assig
 }
 
 /** A member with a copy of the state resumes a task fastest when nobody runs it any more. */
-function inherited(standby: PartitionSet, members: readonly TaskMember[]): readonly string[] {
-  return [...standby].filter((task) => !members.some(({ active }) => active.has(task)))
+function inherited(standby: PartitionSet, running: PartitionSet): readonly string[] {
+  return [...standby].filter((task) => !running.has(task))
 }
 
 type Sets = ReadonlyMap<string, PartitionSet>
 
-function assignStandbys(
-  { members, tasks, stateful, standbys, apart }: TaskAssignorInput,
-  active: Sets,
-): Sets {
-  const assigned = new Map(members.map(({ id }) => [id, new Set<string>()]))
-  if (standbys === 0) return assigned
-  const sorted = members.toSorted((a, b) => (a.order < b.order ? -1 : 1))
-  const load = ({ id }: TaskMember) => (active.get(id)?.size ?? 0) + (assigned.get(id)?.size ?? 0)
-  const all = [...tasks].filter(([id]) => stateful.has(id))
-  const count = all.reduce((sum, [, partitions]) => sum + partitions, 0)
-  const fair = Math.ceil((count * (1 + standbys)) / members.length)
-  for (const task of all.flatMap(([id, partitions]) => keysOf(id, partitions))) {
-    const holders = sorted.filter(({ id }) => active.get(id)?.has(task))
+/** A member in numbers: every copy of every task weighs all members, which is too often for look-ups by name. */
+interface Candidate {
+  readonly member: TaskMember
+  readonly at: number
+  readonly process: number
+  /** The tags that it has in common with each candidate, one bit for each tag. */
+  readonly alike: Int32Array
+  readonly copies: Set<string>
+  load: number
+  /** It has the state of the task that is being placed, and room for it. */
+  isWarm: boolean
+}
+
+function assignStandbys(input: TaskAssignorInput, active: Sets): Sets {
+  const { members, tasks, stateful, standbys } = input
+  if (standbys === 0) return new Map()
+  const candidates = candidatesOf(input, active)
+  const runners = byTask(candidates, ({ id }) => active.get(id) ?? [])
+  const keepers = byTask(candidates, (member) => [...member.active, ...member.standby])
+  const all = [...tasks].flatMap(([id, count]) => (stateful.has(id) ? keysOf(id, count) : []))
+  const fair = Math.ceil((all.length * (1 + standbys)) / members.length)
+  for (const task of all) {
+    const holders = runners.get(task) ?? []
+    const withState = keepers.get(task) ?? []
+    for (const one of withState) one.isWarm = one.load < fair
     for (let copy = 0; copy < standbys; copy++) {
-      const free = sorted.filter(({ processId }) =>
-        holders.every((one) => one.processId !== processId),
-      )
-      // First by tags, then whoever has the state already, then whoever has least to do.
-      const best = cheapest(free, (member) => {
-        const alike = apart.filter((tag) =>
-          holders.some(({ tags }) => tags.get(tag) === member.tags.get(tag)),
-        )
-        const hasState = member.standby.has(task) || member.active.has(task)
-        return [alike.length, hasState && load(member) < fair ? 0 : 1, load(member)]
-      })
+      const best = cheapest(candidates, holders)
       if (best === undefined) break
-      assigned.get(best.id)?.add(task)
+      best.copies.add(task)
+      best.load++
       holders.push(best)
     }
+    for (const one of withState) one.isWarm = false
   }
-  return assigned
+  return new Map(candidates.map(({ member, copies }) => [member.id, copies]))
+}
+
+function candidatesOf({ members, apart }: TaskAssignorInput, active: Sets): readonly Candidate[] {
+  const sorted = members.toSorted((a, b) => (a.order < b.order ? -1 : 1))
+  const processes = numbered(sorted.map(({ processId }) => processId))
+  // An older version may have stored more tags.
+  const columns = apart
+    .slice(0, RACK_TAGS_MAX)
+    .map((tag) => numbered(sorted.map(({ tags }) => tags.get(tag))))
+  return sorted.map((member, at) => ({
+    member,
+    at,
+    process: processes[at] ?? 0,
+    alike: new Int32Array(sorted.length).map((_, other) =>
+      columns.reduce((bits, values) => (bits << 1) | (values[at] === values[other] ? 1 : 0), 0),
+    ),
+    copies: new Set(),
+    load: active.get(member.id)?.size ?? 0,
+    isWarm: false,
+  }))
+}
+
+/** Equal texts get equal numbers. */
+function numbered(texts: readonly (string | undefined)[]): readonly number[] {
+  const numbers = new Map(texts.map((text, at) => [text, at]))
+  return texts.map((text) => numbers.get(text) ?? 0)
+}
+
+function byTask(
+  candidates: readonly Candidate[],
+  tasksOf: (member: TaskMember) => Iterable<string>,
+): ReadonlyMap<string, Candidate[]> {
+  const found = new Map<string, Candidate[]>()
+  for (const one of candidates) {
+    for (const task of tasksOf(one.member)) found.set(task, [...(found.get(task) ?? []), one])
+  }
+  return found
 }
 
 function keysOf(subtopologyId: string, partitions: number): readonly string[] {
@@ -99,19 +143,36 @@ function keysOf(subtopologyId: string, partitions: number): readonly string[] {
   )
 }
 
-/** The first one of those with the least cost; earlier numbers count for more. */
+/** A missing state costs more than any load, and a tag in common more than both. */
+const COLD_COST = 2 ** 20
+const TAG_COST = 2 * COLD_COST
+
+/** The first one of those with the least cost, outside the processes of the holders. */
 function cheapest(
-  members: readonly TaskMember[],
-  costOf: (member: TaskMember) => readonly number[],
-): TaskMember | undefined {
-  let best: TaskMember | undefined
-  let least: readonly number[] = []
-  for (const member of members) {
-    const cost = costOf(member)
-    const at = cost.findIndex((value, index) => value !== least[index])
-    if (best !== undefined && (at < 0 || (cost[at] ?? 0) > (least[at] ?? 0))) continue
-    best = member
+  candidates: readonly Candidate[],
+  holders: readonly Candidate[],
+): Candidate | undefined {
+  let best: Candidate | undefined
+  let least = Number.POSITIVE_INFINITY
+  for (const one of candidates) {
+    const own = one.isWarm ? one.load : one.load + COLD_COST
+    if (own >= least) continue
+    const cost = own + TAG_COST * closeness(one, holders)
+    if (cost >= least) continue
+    best = one
     least = cost
   }
   return best
+}
+
+/** Counts the tags that it has in common with any holder; infinite: it shares a process with one. */
+function closeness(one: Candidate, holders: readonly Candidate[]): number {
+  let bits = 0
+  for (const { process, alike } of holders) {
+    if (process === one.process) return Number.POSITIVE_INFINITY
+    bits |= alike[one.at] ?? 0
+  }
+  let count = 0
+  for (; bits !== 0; bits &= bits - 1) count++
+  return count
 }
