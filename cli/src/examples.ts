@@ -21,7 +21,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   trace: ['4bf92f3577b34da6a3ce929d0e0e4736'],
   bench: ['--as kafka --duration 10s', '--as amqp --size 1024 --in-flight 1'],
   'backup create': ['monday.backup', 'monday.backup --name prod --rate 20'],
-  'backup restore': ['monday.backup', 'monday.backup --name copy --port-offset 10000'],
+  'backup restore': ['monday.backup', 'monday.backup --name copy --port-offset 20000'],
   'config get': ['log.level'],
   'config describe': ['rebalance.enabled'],
   'config history': ['log.level'],
@@ -131,7 +131,7 @@ export function addExamples(command: Command, path: readonly string[] = []): voi
 }
 
 const STARTS: Readonly<Record<string, readonly string[]>> = {
-  server: ['', '--storage memory: --port-offset 10000'],
+  server: ['', '--storage memory: --port-offset 20000'],
   broker: ['--placement 127.0.0.1:1228 --storage robust://127.0.0.1:1778', '--config robust.yaml'],
   placement: ['--data /var/lib/robust/placement', '--config robust.yaml'],
   storage: ['--url leveldb:/var/lib/robust/storage', '--config robust.yaml'],

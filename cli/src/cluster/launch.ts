@@ -235,7 +235,8 @@ function describeOwner({ store }: Context, { port }: PortUse): string {
   return `pid ${owner.pid} (${owner.name}) holds it`
 }
 
-const OFFSETS = [10_000, 20_000, 30_000, 40_000, 50_000]
+/** With 10,000, AMQP would get the port that RabbitMQ's management API has without an offset. */
+const OFFSETS = [20_000, 30_000, 40_000, 50_000]
 
 /** Ports of an existing cluster are fixed, so only a new one is offered others. */
 async function suggestOffset({ store }: Context, state: ClusterState): Promise<string> {

@@ -132,7 +132,7 @@ async function removeEmpty(context: Context, name: string): Promise<AskedCluster
     throw new CliError('CLUSTER_EXISTS', {
       message: `cluster ${name} exists, and a restore overwrites nothing`,
       cause,
-      hint: 'robust cluster down --purge first, or restore with --name OTHER --port-offset 10000',
+      hint: 'robust cluster down --purge first, or restore with --name OTHER --port-offset 20000',
       exit: exitCodes.cannotCreate,
     })
   }

@@ -182,7 +182,7 @@ async function refuseBusyPorts(config: ServerConfig): Promise<void> {
   throw new CliError('PORT_IN_USE', {
     message: `${first.node} cannot listen on ${first.host}:${first.port} (${first.protocol})`,
     cause: owner ? `pid ${owner.pid} (${owner.name}) holds it` : guessPortOwner(first.port),
-    hint: 'robust server start --port-offset 10000',
+    hint: 'robust server start --port-offset 20000',
     exit: exitCodes.cannotCreate,
   })
 }

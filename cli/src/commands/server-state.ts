@@ -17,7 +17,7 @@ export function refuseTakenName(store: StateStore, { name }: ServerConfig): void
   if (known.isServer === true && known.nodes.every((node) => nodeState(node) === 'stopped')) return
   throw new CliError('CLUSTER_EXISTS', {
     message: known.isServer === true ? `${name} runs already` : `${name} is another cluster`,
-    hint: 'robust server start --name OTHER --port-offset 10000',
+    hint: 'robust server start --name OTHER --port-offset 20000',
     exit: exitCodes.cannotCreate,
   })
 }
