@@ -31,6 +31,8 @@ export class LikeBudget {
 
 /** Patterns may take this many steps beyond reading the longest text twice. */
 const SPARE_STEPS = 1_000_000
+/** Each pattern may read such a text once for free, so that a long list of plain searches is never cut short. */
+const SHORT_TEXT_MAX = 32_768
 
 /** Goes back to the last `%` only. Undefined: the budget is spent, since the product of both lengths is no bound. */
 export function isLike(
@@ -40,6 +42,7 @@ export function isLike(
 ): boolean | undefined {
   budget.longest = Math.max(budget.longest, text.length)
   const stepsMax = SPARE_STEPS + 2 * budget.longest
+  const freeSteps = text.length <= SHORT_TEXT_MAX ? 1 : 0
   let at = 0
   let part = 0
   let many = -1
@@ -54,7 +57,7 @@ export function isLike(
       at = afterCharacter(text, at)
       part++
     } else if (many >= 0) {
-      budget.steps += part - many
+      budget.steps += part - many - freeSteps
       if (budget.steps > stepsMax) return undefined
       part = many + 1
       resume = afterCharacter(text, resume)

@@ -224,7 +224,7 @@ describe('one evaluation', () => {
 
   test('has one budget for all its patterns, and the next has a new one', () => {
     const selector = compileSelector(Array(100).fill("a NOT CONTAINS 'b'").join(' AND '))
-    expect([100_000, 5_000].map((length) => selector(() => 'a'.repeat(length)))).toEqual([
+    expect([100_000, 32_768].map((length) => selector(() => 'a'.repeat(length)))).toEqual([
       false,
       true,
     ])
