@@ -25,7 +25,7 @@ const BROKER_API = [
   '^broker/src/core/(messaging|message|message-mappings|errors|attached-session|offset-ring|fifo|forget-oldest|sessions/session)\\.ts$',
   '^broker/src/core/groups/(group-delivery|shared-filter)\\.ts$',
   '^broker/src/core/queues/(queues|consuming|committing|queue-policy|queue-requests|receipt|headers|header-types)\\.ts$',
-  '^broker/src/core/exchanges/(exchanges|exchange-types|address-key|value-text)\\.ts$',
+  '^broker/src/core/exchanges/(exchanges|exchange-types|address-key|delayed|value-text)\\.ts$',
   '^broker/src/core/topics/(topic-logs|committed-offsets|log-reading)\\.ts$',
   '^broker/src/core/shares/share-partitions\\.ts$',
   '^broker/src/core/(shard-services|short-epoch|tenants|tenant-directory|tenant-limits|token-bucket)\\.ts$',

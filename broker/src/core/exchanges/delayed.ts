@@ -13,8 +13,8 @@ export function delayedTypeOf({ 'x-delayed-type': type }: Arguments): string {
   return typeof type === 'string' ? type : ''
 }
 
-/** How long a message with these headers waits, ms. A negative one is none. */
+/** How long a message with these headers waits, ms. A negative delay is none; the plugin also takes one as a string. */
 export function delayMsOf({ 'x-delay': delay }: Arguments): number {
-  const ms = typeof delay === 'number' || typeof delay === 'bigint' ? Number(delay) : 0
+  const ms = ['number', 'bigint', 'string'].includes(typeof delay) ? Number(delay) : 0
   return ms > 0 ? Math.min(Math.floor(ms), DELAY_MS_MAX) : 0
 }

@@ -238,6 +238,8 @@ describe('ExchangeTable', () => {
       addresses: [],
       delayedAddresses: [{ address: 'k', delayMs: 50 }],
     })
+    expect(routeOf({ 'x-delay': '50' })).toEqual(routeOf({ 'x-delay': 50 }))
+    expect(routeOf({ 'x-delay': 'soon' })).toEqual(routeOf({}))
     expect(routeOf({ 'x-delay': -1 })?.queues.map(({ delayMs }) => delayMs)).toEqual([
       undefined,
       undefined,

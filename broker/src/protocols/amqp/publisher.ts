@@ -2,6 +2,7 @@
  * The publishing side of a channel: messages are checked, routed, and confirmed or returned. In a transaction they wait
  * for the commit. [AMQP 0-9-1 section 1.8.3.7]
  */
+import { delayMsOf } from '../../core/exchanges/delayed.ts'
 import type { Arguments, Routing, RoutingRequest } from '../../core/exchanges/exchanges.ts'
 import {
   type Message,
@@ -405,8 +406,7 @@ const DELAY = 'x-delay'
 
 function delayOf({ headers }: Properties): number {
   const field = headers?.get(DELAY)
-  const delayMs = field === undefined ? 0 : Math.trunc(Number(plainOf(field)))
-  return Math.max(delayMs || 0, 0)
+  return field === undefined ? 0 : delayMsOf({ [DELAY]: plainOf(field) })
 }
 
 /** The route makes the message wait. Consumers see the delay negated, as in RabbitMQ. */
