@@ -134,7 +134,7 @@ test('backup restore leaves a cluster alone that holds anything', async () => {
   expect(stderr).toMatch(/error\[CLUSTER_EXISTS\].*\ncause: it has topic/)
 })
 
-test('the shards of a restore that stopped half-way are neither verified nor served', async () => {
+test('the shards of a restore that stopped half-way are not verified, served or exported', async () => {
   await cluster.robust('cluster', 'down')
   const folder = join(cluster.home, 'clusters/local/data/storage-1')
   rmSync(folder, { recursive: true })
@@ -151,4 +151,7 @@ test('the shards of a restore that stopped half-way are neither verified nor ser
   await expect
     .poll(async () => (await cluster.status()).reasons)
     .toContain('2 shards report DATA LOSS')
+  const node = `robust://127.0.0.1:${1778 + cluster.offset}`
+  const exported = await cluster.robust('storage', 'export', node, `${file}.export`)
+  expect(exported.stderr).toMatch(/error\[DATA_LOSS\].*did not finish/s)
 })

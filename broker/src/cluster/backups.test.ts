@@ -25,7 +25,6 @@ async function copiedShard(storageUrl = 'robust://storage:1778') {
     return settle()
   }
   const [first] = (await ask('COPY')).shards
-  await settle()
   return { storage, writer, clock, ask, write, first }
 }
 
@@ -34,10 +33,10 @@ test('Backups commit nothing between hold and release, and hand over all that ca
   await write('before')
   expect(Buffer.from((await ask('HOLD')).frames).includes('before')).toBe(true)
   await write('after')
-  expect(writer.commitNumber).toBe(2)
-  expect((await ask('RELEASE')).shards).toMatchObject([{ shard: 3, commitNumber: 2 }])
+  expect(writer.commitNumber).toBe(1)
+  expect((await ask('RELEASE')).shards).toMatchObject([{ shard: 3, commitNumber: 1 }])
   await settle()
-  expect(writer.commitNumber).toBe(3)
+  expect(writer.commitNumber).toBe(2)
 })
 
 test('Backups let writes go on when the command dies during the hold, and forget it later', async () => {
@@ -45,7 +44,7 @@ test('Backups let writes go on when the command dies during the hold, and forget
   await ask('HOLD')
   await write('waits')
   await clock.advance(2_000)
-  expect(writer.commitNumber).toBe(2)
+  expect(writer.commitNumber).toBe(1)
   expect((await ask('RELEASE')).shards).toEqual([])
   await clock.advance(30_000)
   expect((await ask('COPY')).shards[0]?.copy).not.toBe(first?.copy)
@@ -73,7 +72,7 @@ async function longLog(storageUrl?: string, batchBytes = 300_000) {
     setBaseOffset(batch, expectedOffset)
     return { kind: 'append', log: 'a', expectedOffset, batch } as const
   })
-  await storage.commit({ shard: writer.shard, epoch: 1, commitNumber: 2, operations })
+  await storage.commit({ shard: writer.shard, epoch: 1, commitNumber: 1, operations })
   const copy = (borrowedUntil = 0) => ask('COPY', { id: 'two', borrows: true, borrowedUntil })
   return { copy, first: await copy() }
 }
@@ -97,13 +96,21 @@ test('Backups tell nobody the URL of Redis, which may hold a password', async ()
   expect(first).toMatchObject({ shards: [{ shard: 3 }], loan: undefined })
 })
 
+test('Backups write nothing to a storage that is intact, since it may be full', async () => {
+  const { storage, ask } = await copiedShard()
+  const commit = vi.spyOn(storage, 'commit')
+  await ask('COPY', { id: 'two' })
+  await settle()
+  expect(commit).not.toHaveBeenCalled()
+})
+
 test('Backups do not vouch for an idle shard whose storage has been emptied', async () => {
   const { storage, clock, ask, write } = await copiedShard()
   await write('precious')
   const empty = createMemoryStorage()
-  vi.spyOn(storage, 'scan').mockImplementation((request) => empty.scan(request))
-  vi.spyOn(storage, 'open').mockImplementation((request) => empty.open(request))
-  vi.spyOn(storage, 'commit').mockImplementation((request) => empty.commit(request))
+  for (const call of ['scan', 'stats', 'open', 'commit'] as const) {
+    Object.assign(storage, { [call]: empty[call].bind(empty) })
+  }
   await ask('COPY', { id: 'two' })
   await Promise.all([ask('HOLD', { id: 'two' }), clock.advance(1_000)])
   expect((await ask('RELEASE', { id: 'two' })).shards).toEqual([])

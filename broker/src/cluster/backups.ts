@@ -122,9 +122,8 @@ class Backup {
           const { grownBytes } = pages
           readBytes += Math.max(0, this.#add(id, await pages.readPage(lends)) - grownBytes)
           if (pages.isOutrun) this.end('a log is drained faster than it is read; raise --rate')
-          // Reads succeed on a storage that has lost the shard.
-          if (pages.isComplete) writer.probe()
         })
+        if (pages.isComplete) await this.#checkForRollback(writer)
       }
     }
     return reply()
@@ -164,6 +163,15 @@ class Backup {
     const copy = { id, pages, stopFollowing }
     this.#copies.set(writer, copy)
     return copy
+  }
+
+  /** Reads succeed on a storage that has lost the shard. It probes only in doubt, since a full storage may take no commit. */
+  async #checkForRollback(writer: ShardWriter): Promise<void> {
+    const { shard, incarnation, commitNumber } = writer
+    const stored = await this.#options.storage.stats(shard)
+    if (stored.incarnation === incarnation && stored.commitNumber >= commitNumber) return
+    // The commit starts when the pause ends, so the hold has to wait for its outcome.
+    await this.#whilePaused(writer, () => writer.probe())
   }
 
   async #takeBack(reached: number): Promise<void> {

@@ -10,7 +10,9 @@ import {
   parseRedisUrl,
   purgeRedis,
   type StorageAdapter,
+  StorageError,
   type Transferred,
+  whyUnfinished,
   withoutPasswords,
 } from '@robust/storage-adapters'
 import type { Context } from '../context.ts'
@@ -56,6 +58,10 @@ async function refuseDamaged(context: Context, adapter: StorageAdapter): Promise
     context.output.warn(
       'damage is not looked for through a storage node: stop it, and verify its own storage',
     )
+    for (const shard of await adapter.shards()) {
+      const why = await whyUnfinished(adapter, shard)
+      if (why !== undefined) throw new StorageError('DATA_LOSS', `Shard ${shard}: ${why}`)
+    }
     return
   }
   const checked = await checkShards(context, adapter)
