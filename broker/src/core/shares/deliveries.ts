@@ -76,6 +76,7 @@ const KEEPER_MS = 5_000
 /** Follows the name of a member that has suspended the record, so that a repeated request counts once. */
 const SUSPENDED = '\0'
 
+type Judged = Span & { readonly verdict: Verdict }
 type HowLong = Pick<Holder, 'lockMs' | 'keeper'>
 
 export interface DeliveryLimits {
@@ -309,7 +310,7 @@ export class Deliveries {
     const holder = typeof by === 'string' ? { member: by } : by
     const untilMs = nowMs + (holder.lockMs ?? this.#limits().lockMs)
     const lock = { untilMs, keeper: holder.keeper ?? '' }
-    const open: (Span & { readonly verdict: Verdict })[] = []
+    const open: Judged[] = []
     for (const span of verdicts) {
       for (const [at, verdict] of span.verdicts.entries()) {
         const first = span.first + at
@@ -370,7 +371,7 @@ export class Deliveries {
   }
 
   #apply(run: Run, verdict: Verdict, { untilMs, keeper }: Pick<Run, 'untilMs' | 'keeper'>): void {
-    if (run.state === 'done') return
+    if (run.state === 'done' || run.state === 'leaving') return
     if (verdict === 'suspend' && !run.member.endsWith(SUSPENDED))
       Object.assign(run, { member: run.member + SUSPENDED, count: run.count - 1 })
     if (verdict === 'renew' || verdict === 'suspend') Object.assign(run, { untilMs, keeper: '' })
@@ -414,12 +415,13 @@ export class Deliveries {
     this.#runs.push({ ...doneRun(first, batch.last), state: 'available' })
   }
 
-  #isHeldBy({ member, isLate = false }: Holder, { first, last }: Span): boolean {
+  #isHeldBy({ member, isLate = false }: Holder, { first, last, verdict }: Judged): boolean {
     let next = first
     for (let at = this.#indexOf(first); at < this.#runs.length; at++) {
       const run = this.#runs[at] as Run
       const wasGiven = run.state === 'available' && run.count > 0
-      const isFree = isLate && (wasGiven || run.state === 'done')
+      const isRepeat = run.state === 'done' || (run.state === 'leaving' && verdict === 'reject')
+      const isFree = isLate && (wasGiven || isRepeat)
       const isIts = run.member === member || run.member === member + SUSPENDED
       const isHeld = run.state === 'acquired' && isIts
       if (run.first > next || !(isHeld || isFree)) return false

@@ -242,6 +242,16 @@ describe('a lease', () => {
     expect(bodies(await take('three'))).toEqual(['a'])
   })
 
+  test('may be rejected again while its dead letter is not written yet', async () => {
+    await send('bad')
+    const [received] = (await take('one')) as [Received]
+    vi.spyOn(bench.services.topics, 'create').mockRejectedValueOnce(new Error('not now'))
+    for (let time = 0; time < 2; time++) expect(await ack(received, 'one', 'reject')).toBe(true)
+    await bench.logs.clock.advance(1_001)
+    expect(await take('two')).toEqual([])
+    expect(bodies(await take('x', { name: '%DLQ%g', group: 'others' }))).toEqual(['bad'])
+  })
+
   test('that is the last one makes a dead letter', async () => {
     await send('bad')
     const [received] = (await take('one')) as [Received]
