@@ -57,6 +57,8 @@ export interface StoredDeliveries {
     member?: string,
     untilMs?: number,
     keeper?: string,
+    /** A dead letter that is not written yet. Owners of the version before give it to a member once more. */
+    isLeaving?: 1,
   ])[]
 }
 
@@ -115,20 +117,21 @@ export class Deliveries {
     this.#limits = limits
     this.#start = stored.start
     this.#runs = stored.runs.map(
-      ([first, last, isDone, count, member = '', untilMs = 0, keeper = '']) => ({
+      ([first, last, isDone, count, member = '', untilMs = 0, keeper = '', isLeaving]) => ({
         first,
         last,
         count,
         member,
         keeper,
         untilMs,
-        state: isDone === 1 ? 'done' : member === '' ? 'available' : 'acquired',
+        state: isDone ? 'done' : isLeaving ? 'leaving' : member === '' ? 'available' : 'acquired',
       }),
     )
-    // The owner before had given them for the last time when it went.
+    // The owner before had given them for the last time, or given them up, when it went.
     const { deliveriesMax } = limits()
     for (const run of this.#runs) {
       if (run.state === 'available' && run.count >= deliveriesMax) this.#giveUp(run, 'exhausted')
+      else if (run.state === 'leaving') this.#giveUp(run, 'rejected')
     }
     this.#advance()
   }
@@ -148,6 +151,7 @@ export class Deliveries {
     const keepsLocks = this.#limits().keepsLocks === true
     const runs = this.#runs.map(({ first, last, state, count, member, untilMs, keeper }) => {
       const isDone: 0 | 1 = state === 'done' ? 1 : 0
+      if (keepsLocks && state === 'leaving') return [first, last, 0, count, '', 0, '', 1] as const
       const isKept = keepsLocks && state === 'acquired'
       if (!isKept) return [first, last, isDone, count] as const
       return keeper === ''

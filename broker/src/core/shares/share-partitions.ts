@@ -369,7 +369,7 @@ export class SharePartition {
     this.#letGo()
   }
 
-  /** Until a dead letter is kept elsewhere its record is not done: the next owner would give it once more. */
+  /** Until a dead letter is kept elsewhere its record is not done: the next owner has to take it up. */
   #letGo(): void {
     const givenUp = this.deliveries.takeGivenUp()
     if (givenUp.length > 0) void this.#buryAll(givenUp)

@@ -324,6 +324,17 @@ describe('an ordered group', () => {
     expect(bodies(await take('three'))).toEqual(['a2'])
   })
 
+  test('is not given again what it made a dead letter just before the owner died', async () => {
+    await sendOf('a', 'a1')
+    await sendOf('a', 'a2')
+    const [first, second] = (await take('one')) as [Received, Received]
+    vi.spyOn(bench.services.topics, 'create').mockRejectedValue(new Error('not now'))
+    expect([await ack(first, 'one', 'reject'), await ack(second, 'one')]).toEqual([true, true])
+    await bench.start()
+    expect(bodies(await take('two'))).toEqual([])
+    expect(bodies(await take('x', { name: '%DLQ%g', group: 'others' }))).toEqual(['a1'])
+  })
+
   test('goes on at the next owner when everything is done', async () => {
     await sendOf('a', 'a1')
     const [first] = (await take('one')) as [Received]
