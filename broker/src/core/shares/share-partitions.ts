@@ -235,7 +235,7 @@ export class SharePartition {
         : await served.read(next, { bytesMax, endOffset })
       // The group was set back meanwhile: what lies before these batches would count as compacted away.
       if (deliveries.end < next) continue
-      this.#passGone(next, read.batches)
+      this.#passGone(next, read.batches[0] && baseOffset(read.batches[0]))
       const batches = wanted.isCommitted ? this.#passHidden(read.batches, served) : read.batches
       // All of it was passed over: behind it there may be more.
       if (batches.length === 0 && read.batches.length > 0) attempt--
@@ -255,12 +255,12 @@ export class SharePartition {
   }
 
   /**
-   * Takes records that lie anywhere in the log, as far as they are free; `offsets` are in order, and all that the group wants
-   * from the first one that is not done on.
+   * Takes records that lie anywhere in the log, as far as they are free; `offsetsFrom` names the next few that the group
+   * wants, in order and leaving out none.
    */
   async takeThese(
     member: string,
-    offsets: readonly number[],
+    offsetsFrom: (first: number) => readonly number[],
     wanted: Pick<Wanted, 'recordsMax' | 'lockMs' | 'keeper' | 'isOrdered'>,
   ): Promise<readonly AcquiredRun[]> {
     if (this.isLost) return []
@@ -268,6 +268,11 @@ export class SharePartition {
     this.#isOrdered = wanted.isOrdered === true
     if (deliveries.expire(this.#clock.nowMs(), this.#isAlive)) this.#freed()
     if (this.#isOrdered && deliveries.isHeld) return []
+    let offsets: readonly number[] = []
+    for (let { next } = deliveries; next !== undefined; next = deliveries.next) {
+      offsets = offsetsFrom(next)
+      if (!this.#passGone(next, offsets[0])) break
+    }
     const batches = offsets.map((offset) => ({ first: offset, last: offset }))
     const how = { ...wanted, batches, isStrict: true }
     const runs = deliveries.acquire(member, how, this.#clock.nowMs())
@@ -320,11 +325,12 @@ export class SharePartition {
     return batches.length > 0
   }
 
-  /** Records that were looked at, and compacted away since, are done: every read would begin with them. */
-  #passGone(next: number, [batch]: readonly Uint8Array[]): void {
-    if (batch === undefined) return
-    const last = Math.min(baseOffset(batch), this.deliveries.end) - 1
-    if (last >= next) this.deliveries.pass({ first: next, last })
+  /** Records that were looked at, and are gone since, are done: every read would begin with them. True: there were some. */
+  #passGone(next: number, firstFound = next): boolean {
+    const last = Math.min(firstFound, this.deliveries.end) - 1
+    if (last < next) return false
+    this.deliveries.pass({ first: next, last })
+    return true
   }
 
   /** Markers, and records of aborted transactions, are done: no member is to see them. */

@@ -62,7 +62,7 @@ test('a queue that was forgotten gives out nothing beside its next copy', async 
   const second = await open('g')
   expect(second).not.toBe(first)
   expect((await first.take('a', served, WANTED)).runs).toEqual([])
-  expect(await first.takeThese('a', [0], WANTED)).toEqual([])
+  expect(await first.takeThese('a', () => [0], WANTED)).toEqual([])
   expect(await first.restart(0)).toBe(false)
   expect((await second.take('b', served, WANTED)).runs).toHaveLength(1)
 })

@@ -116,6 +116,29 @@ test('a client gets the messages of its lite topics, each of which a group reads
   expect(await bodies(begin(0))).toEqual(['c1'])
 })
 
+test.each(['leased', 'deleted'])(
+  'a message that is %s does not stop its lite topic',
+  async (how) => {
+    await sync(['a'])
+    await send('a', 'slow')
+    await done(begin(0))
+    if (how === 'deleted') {
+      const { topics, members } = bench.services
+      const served = await topics.serve(topics.get('agents')!, members.firstFor('a', 4))
+      served?.deleteBefore(1)
+      await bench.logs.clock.advance(120_000)
+    }
+    await bench.own()
+    for (let at = 0; at < 70; at++) {
+      await send('a', `${at}`)
+      const [message] = await done(begin(0))
+      expect(String(message?.body)).toBe(`${at}`)
+      const receiptHandle = message?.systemProperties?.receiptHandle ?? ''
+      await done(ackMessage(call, { group, topic, entries: [{ messageId: '', receiptHandle }] }))
+    }
+  },
+)
+
 test('a client that waits hears of a new message, and of a new lite topic', async () => {
   await sync(['a'])
   const first = begin(20)

@@ -157,13 +157,13 @@ export class LitePops implements Pick<Answering, keyof LitePopCalls> {
     asked: LitePopAsked,
     recordsMax: number,
   ): Promise<readonly LiteFound[]> {
-    const offsets = index.offsetsOf(lite, share.deliveries.start)
+    const offsetsFrom = (first: number) => index.offsetsOf(lite, first)
     const keeper = asked.firstKeeper ?? asked.keeper
-    const runs = await share.takeThese(asked.lease, offsets, { ...asked, keeper, recordsMax })
+    const runs = await share.takeThese(asked.lease, offsetsFrom, { ...asked, keeper, recordsMax })
     const found: LiteFound[] = []
     const verdicts: ReturnType<typeof verdictOn>[] = []
     for (const { first, last, count } of runs) {
-      for (const offset of offsets.filter((each) => each >= first && each <= last)) {
+      for (let offset = first; offset <= last; offset++) {
         const record = await index.message(offset)
         if (record === undefined) verdicts.push(verdictOn(offset, 'accept'))
         else if (isTooLarge(record, asked)) verdicts.push(rejectLarge(served, record))

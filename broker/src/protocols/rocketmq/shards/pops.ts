@@ -157,8 +157,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
       limits: (group) => ({
         lockMs: LOCK_MS,
         deliveriesMax: 1 + (this.#retriesOf(plainGroupOf(group)) ?? RETRIES_MAX),
-        // Messages of a lite topic may be far from each other.
-        inFlightMax: isLiteGroup(group) ? Number.POSITIVE_INFINITY : POPPED_MAX,
+        inFlightMax: POPPED_MAX,
         countsOpenOnly: true,
         hasDeadLetters: true,
         keepsLocks: true,
