@@ -1,7 +1,8 @@
 /**
  * How the records of one log are delivered to the members of a group that share them: each record to one member at a
  * time, under a lock that ends by itself, up to a number of times. Everything below `start` is done; above what was
- * looked at nothing is known. Pure: the caller has the clock, the log and the storage.
+ * looked at nothing is known. Pure: the caller has the clock, the log and the storage. It is one idea past 500 lines:
+ * every method reads or changes the same list of runs.
  */
 
 /** A member's verdict on a record that it was given. */
@@ -203,6 +204,11 @@ export class Deliveries {
     const free = this.#runs.find(({ state }) => state === 'available')
     if (free !== undefined) return free.first
     return this.#roomFor() > 0 ? this.end : undefined
+  }
+
+  /** The first record that may be given has used up a try. */
+  get wasNextGiven(): boolean {
+    return (this.#runs.find(({ state }) => state === 'available')?.count ?? 0) > 0
   }
 
   /** The log begins later than what was known of: what is gone is done. True: something has changed. */

@@ -274,7 +274,9 @@ export class SharePartition {
       if (!this.#passGone(next, offsets[0])) break
     }
     const batches = offsets.map((offset) => ({ first: offset, last: offset }))
-    const how = { ...wanted, batches, isStrict: true }
+    // A record that failed comes alone: those behind it were not tried, and should not be given up with it.
+    const recordsMax = this.#isOrdered && deliveries.wasNextGiven ? 1 : wanted.recordsMax
+    const how = { ...wanted, batches, recordsMax, isStrict: true }
     const runs = deliveries.acquire(member, how, this.#clock.nowMs())
     if (runs.length === 0) return []
     const saved = this.save()

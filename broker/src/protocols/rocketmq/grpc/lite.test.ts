@@ -13,6 +13,7 @@ import {
 import { beforeEach, expect, test, vi } from 'vitest'
 import { RocketMqBench } from '../../../testing/rocketmq-fixtures.ts'
 import { settle } from '../../../testing/virtual-clock.ts'
+import { shardOfGroup } from '../call.ts'
 import type { Client } from '../clients.ts'
 import type { ServerCall } from '../http2/grpc.ts'
 import type { GrpcCall } from './call.ts'
@@ -138,6 +139,21 @@ test.each(['leased', 'deleted'])(
     }
   },
 )
+
+test('an ordered group tries a message again alone, so those behind it do not fail with it', async () => {
+  const settings = { name: 'g', isOrdered: true, retriesMax: 1, isEnabled: true }
+  const shard = shardOfGroup(bench.services, 'g')
+  await done(bench.services.calls.ask(shard, ['configure', { group: 'g', settings }]))
+  await sync(['a'])
+  for (const body of ['bad', 'good']) await send('a', body)
+  const given: string[][] = []
+  for (let time = 0; time < 3; time++) {
+    given.push(await bodies(begin(0)))
+    await done(bench.logs.clock.advance(60_001))
+    await bench.own()
+  }
+  expect(given).toEqual([['bad', 'good'], ['bad'], ['good']])
+})
 
 test('a client that waits hears of a new message, and of a new lite topic', async () => {
   await sync(['a'])
