@@ -1,4 +1,5 @@
 // Messages under a lease, and messages of transactions, over real logs in virtual time.
+// Long, and one idea: every case needs the same shard, which can change its owner.
 
 import { encodeRecordBatch } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
