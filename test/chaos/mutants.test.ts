@@ -95,6 +95,7 @@ test.each([BROKERS_WITHOUT_STORAGE, LATE_WRITES, KILLED])(
     expect(events.map(({ text }) => text)).toContain('the cluster is whole again')
     expect(Object.values(verdicts).flatMap(({ findings }) => findings)).toEqual([])
   },
+  TEST_MS,
 )
 
 async function runOn(program: string, scenario: string): Promise<Report> {

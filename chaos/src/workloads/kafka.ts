@@ -1,16 +1,10 @@
 /** Kafka: idempotent producers that wait for every record; a group that reads along, and one that reads all at the end. */
-import {
-  type Consumer,
-  Kafka,
-  type KafkaConfig,
-  logLevel,
-  Partitioners,
-  type Producer,
-} from 'kafkajs'
+import { type Consumer, Kafka, type KafkaConfig, Partitioners, type Producer } from 'kafkajs'
 import { duplicatesIn, inconsistentOffsets, misplaced, nonMonotonic } from '../checkers/logs.ts'
 import type { Finding, Verdict } from '../checkers/verdict.ts'
 import type { HostPort } from '../control.ts'
 import type { Read, Send } from '../history.ts'
+import { KAFKA_LOGGING } from './kafka-logging.ts'
 import { leavingSilent } from './silent-brokers.ts'
 import { allServed, pause, Sender, type StartWorkload, untilQuiet, within } from './workload.ts'
 
@@ -105,7 +99,7 @@ export function kafkaClient(
     ...more,
     clientId,
     brokers: brokers.map(({ host, port }) => `${host}:${port}`),
-    logLevel: logLevel.NOTHING,
+    ...KAFKA_LOGGING,
     connectionTimeout: 1_000,
     requestTimeout: 3_000,
     retry: { initialRetryTime: 50, maxRetryTime: 500, retries: 200 },

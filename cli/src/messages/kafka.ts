@@ -1,5 +1,6 @@
 /** Apache Kafka: an address is the name of a topic. */
 import { randomUUID } from 'node:crypto'
+import { KAFKA_LOGGING } from '@robust/chaos'
 import type { Admin } from 'kafkajs'
 import kafkajs from 'kafkajs'
 import { type ClientOptions, type MessageClient, textHeaders } from './client.ts'
@@ -11,7 +12,7 @@ export async function connectKafka({
   const kafka = new kafkajs.Kafka({
     clientId: 'robust',
     brokers: servers.map(({ host, port }) => `${host}:${port}`),
-    logLevel: kafkajs.logLevel.NOTHING,
+    ...KAFKA_LOGGING,
     retry: { retries: 3 },
     ...(credentials && {
       sasl: { mechanism: 'plain', username: credentials.user, password: credentials.password },
