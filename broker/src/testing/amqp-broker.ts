@@ -372,6 +372,9 @@ class MemoryQueues implements Queues {
         const messages = ready.splice(0, request.max).map((one) => this.#broker.lease(queue, one))
         return { kind: 'received', messages, overLimit: false }
       }
+      // These queues keep nothing for a connection that is gone.
+      case 'resume':
+        return { kind: 'received', messages: [], overLimit: false }
       case 'settle': {
         for (const { receipt, action } of request.settlements) {
           const { number } = receipt.lease

@@ -261,8 +261,15 @@ class Client {
       names: isFull ? ['t'] : null,
       topology: joins ? { epoch: 0, subtopologies: [SUBTOPOLOGY] } : null,
       processId: joins ? this.id : null,
-      ...{ pattern: null, assignor: null, maySee: () => true, endpoint: null, endpointEpoch: 0 },
-      ...{ tags: null, taskOffsets: null, taskEndOffsets: null, stopsAll: false },
+      pattern: null,
+      assignor: null,
+      maySee: () => true,
+      endpoint: null,
+      endpointEpoch: 0,
+      tags: null,
+      taskOffsets: null,
+      taskEndOffsets: null,
+      stopsAll: false,
     })
   }
 }

@@ -100,7 +100,8 @@ test('the offset before a transaction is never stable while storage owes the ans
   expect([...seen]).toEqual(['unstable', 4])
 })
 
-test('nor when the transaction ends while the pending offsets are read', async () => {
+/** Leaves an OffsetFetch waiting for storage, and gives the request that ends the transaction. */
+async function askedDuringTransaction() {
   await commit(0, 1)
   const end = await inTransaction(4)
   const { storage } = bench.logs
@@ -108,19 +109,18 @@ test('nor when the transaction ends while the pending offsets are read', async (
   vi.spyOn(storage, 'scan').mockImplementationOnce((asked) => slowly().then(() => scan(asked)))
   reader.send(OFFSET_FETCH, 7, STABLE)
   await settle()
+  return end
+}
+
+test('nor when the transaction ends while the pending offsets are read', async () => {
+  const end = await askedDuringTransaction()
   await writer.ask(END_TXN, 3, end)
   await bench.logs.clock.advance(SLOW_MS)
   expect(stableAt(0)).toEqual([4, -1])
 })
 
 test('nor when the next owner ends the transaction while the pending offsets are read', async () => {
-  await commit(0, 1)
-  const end = await inTransaction(4)
-  const { storage } = bench.logs
-  const scan = storage.scan.bind(storage)
-  vi.spyOn(storage, 'scan').mockImplementationOnce((asked) => slowly().then(() => scan(asked)))
-  reader.send(OFFSET_FETCH, 7, STABLE)
-  await settle()
+  const end = await askedDuringTransaction()
   await bench.own()
   await writer.ask(END_TXN, 3, end)
   await bench.logs.clock.advance(SLOW_MS)
