@@ -544,7 +544,7 @@ export class Queue {
     const sequence = store.nextSequence()
     const own = textHeader(record, HEADER.messageId)
     const messageId = own ?? `${this.id}-${sequence}`
-    // A transaction over queues is remembered as a whole, not by the names of its messages.
+    // A transaction is remembered as a whole, not by the names that older brokers give its messages.
     if (key !== undefined && !(isPromised && headerOf(record, HEADER.movedFrom))) {
       const seen = { messageId: bounded(messageId), sequence, sentAt: key.sentAt }
       store.write(store.deduplication.remember(key.id, seen, nowMs + key.ms))

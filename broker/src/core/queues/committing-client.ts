@@ -4,7 +4,6 @@ import type { Routing } from '../exchanges/exchanges.ts'
 import { type Message, MOVE_TOKEN, withAddress } from '../message.ts'
 import { toRecord } from '../record.ts'
 import type { Router } from '../router.ts'
-import { utf8 } from '../text-bytes.ts'
 import { type CommitPlan, encodePlan, fits } from './commit-plan.ts'
 import type { CommitRequest, CommitResult, Committing } from './committing.ts'
 import { HEADER, textHeader, withHeader, withHeaders } from './headers.ts'
@@ -67,9 +66,7 @@ export class CommittingClient implements Committing {
     const published: CommitPlan['published'][number][] = []
     for (const [at, { message, routing }] of messages.entries()) {
       const [address = ''] = routing.addresses
-      const own = this.#options.recordOf(withAddress(message, address))
-      // An owner of the version before knows a repeated transaction only by the names of its messages.
-      const record = withHeader(own, [HEADER.movedFrom, utf8(`${id}/${at}`)])
+      const record = this.#options.recordOf(withAddress(message, address))
       for (const { queue, delayMs = 0 } of this.#queuesOf(routing)) {
         listIn(sends, queue).push(this.#recordFor(queue, record, delayMs))
       }

@@ -96,6 +96,17 @@ async function figures(name: string): Promise<object> {
 }
 
 describe('a transaction', () => {
+  test('stores a repeated message once where the queue deduplicates', async () => {
+    const policy = { deduplicationMs: 60_000, deduplicationBy: 'content' } as const
+    await a.queues.client.create('once', { policy })
+    commit([], ['once'], '1', '1', '2')
+    await cluster.clock.advance(100)
+    commit([], ['once', one], '2', '3')
+    await cluster.clock.advance(100)
+    expect(await drain(a, 'once')).toEqual(['1', '2', '3'])
+    expect(await drain(a, one)).toEqual(['2', '3'])
+  })
+
   test('publishes to all queues, in order, and settles', async () => {
     const { messages } = await consumed()
     const state = commit(messages, [one, two], '1', '2')
