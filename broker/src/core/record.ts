@@ -58,6 +58,7 @@ const OWN: ReadonlySet<string> = new Set([
   'subscription',
   'sequence',
   'sent-at',
+  'redriven-at',
   'dead-letters',
   MOVED_FROM,
   'left-annotations',

@@ -109,7 +109,8 @@ export function isInCircle(record: NewRecord, to: string): boolean {
 
 /** Back where it came from: the story stays, so that a circle is still known. */
 export function redriven(record: NewRecord, nowMs: number): NewRecord {
-  return { ...withHeaders(record, arriving(record)), timestamp: nowMs }
+  const headers = { ...arriving(record), [HEADER.redrivenAt]: String(nowMs) }
+  return { ...withHeaders(record, headers), timestamp: nowMs }
 }
 
 /** The queue that it was published to; undefined: it is there still. */

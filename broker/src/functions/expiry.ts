@@ -1,7 +1,7 @@
 /** When a message expires: by its own time, or by its age in the queue, whichever is earlier. */
 import type { NewRecord } from '@robust/storage-adapters'
 import { DueHeap } from '../core/due-heap.ts'
-import { HEADER, numberHeader } from '../core/queues/headers.ts'
+import { HEADER, lastSentAtMs, numberHeader } from '../core/queues/headers.ts'
 import type { QueuePolicy } from '../core/queues/queue-policy.ts'
 
 type Aging = Pick<QueuePolicy, 'retentionMs' | 'retentionFrom' | 'delayMs'>
@@ -36,7 +36,7 @@ export function agesFromMs(
   { retentionMs, retentionFrom, delayMs }: Aging,
 ): number {
   if (retentionMs === undefined) return -1
-  if (retentionFrom === 'sent') return numberHeader(record, HEADER.sentAt) ?? record.timestamp
+  if (retentionFrom === 'sent') return lastSentAtMs(record)
   // A message arrives when its own delay is over, as from RabbitMQ's delayed exchange; the queue's delay counts, as in SQS.
   return Math.max(record.timestamp, (numberHeader(record, HEADER.deliverAt) ?? 0) - delayMs)
 }

@@ -68,6 +68,27 @@ describe('redrive', () => {
     expect(await bench.drain('default/other')).toEqual(['a', 'b'])
   })
 
+  test('lets a message begin its life anew, which it keeps as a dead letter', async () => {
+    const bench = new QueueBench({
+      deadLetterQueue: DEAD,
+      retentionFrom: 'sent',
+      retentionMs: 4_000,
+    })
+    bench.define(DEAD, { retentionFrom: 'sent', retentionMs: 14_000 })
+    await bench.own()
+    await bench.send(['a'])
+    await bench.settle('reject', await bench.receive())
+    await bench.clock.advance(10_000)
+    const start = { kind: 'start', to: undefined, perSecondMax: undefined } as const
+    await bench.handle({ kind: 'redrive', redrive: start }, DEAD)
+    await bench.clock.advance(4_000)
+    expect(await bench.settle('reject', await bench.receive())).toEqual(['done'])
+    await bench.clock.advance(9_000)
+    expect(await bench.figures(DEAD)).toMatchObject({ ready: 1 })
+    await bench.clock.advance(3_000)
+    expect(await bench.drain(DEAD)).toEqual([])
+  })
+
   test('to itself is refused, since it would have no end', async () => {
     const bench = await benchOf()
     await bench.send(['a'], DEAD)

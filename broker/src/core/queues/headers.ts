@@ -13,6 +13,8 @@ export const HEADER = {
   expiresAt: 'expires-at',
   /** Wall clock, ms, when it was sent to the first queue; absent: it is in the first one. */
   sentAt: 'sent-at',
+  /** Wall clock, ms, when a redrive last moved it. `sentAt` stays, since a repeated move is told by it. */
+  redrivenAt: 'redriven-at',
   /** Grows within an ordered queue. */
   sequence: 'sequence',
   /** From 0, the lowest. */
@@ -126,4 +128,11 @@ export function recordBytes({ key, value, headers }: NewRecord): number {
 /** The limit of a queue counts the body alone, as in RabbitMQ. */
 export function bodyBytesOf({ value }: NewRecord): number {
   return value?.length ?? 0
+}
+
+/** A dead letter keeps the time when it was sent, and a redrive sends it anew. Wall clock, ms. */
+export function lastSentAtMs(record: WithHeaders & Pick<NewRecord, 'timestamp'>): number {
+  const firstMs = numberHeader(record, HEADER.sentAt)
+  if (firstMs === undefined) return record.timestamp
+  return numberHeader(record, HEADER.redrivenAt) ?? firstMs
 }

@@ -1,7 +1,7 @@
 /** Names and fields of the protocol, and the core's: accounts, addresses and messages. */
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
-import { HEADER, numberHeader, textHeader } from '../../core/queues/headers.ts'
+import { HEADER, lastSentAtMs, numberHeader, textHeader } from '../../core/queues/headers.ts'
 import type { Received } from '../../core/queues/queue-requests.ts'
 import type { KnownQueue } from '../../core/queues/queues.ts'
 import { decodeReceipt, encodeReceipt, type ReceiptHandle } from '../../core/queues/receipt.ts'
@@ -307,7 +307,7 @@ export function systemAttributes(
   const { record, deliveries, firstDeliveredAtMs } = received
   const source = sourceOf(record, queue)
   const sequence = numberHeader(record, HEADER.sequence)
-  const sentAtMs = numberHeader(record, HEADER.sentAt) ?? record.timestamp
+  const sentAtMs = lastSentAtMs(record)
   return {
     SenderId: textHeader(record, HEADER.publisher),
     SentTimestamp: String(sentAtMs),
