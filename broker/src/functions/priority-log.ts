@@ -442,7 +442,12 @@ export class PriorityLog {
 
   /** Everything that is committed is done, but for what `keeps` names. */
   purge(keeps: (entry: Entry) => boolean = isLeaving): void {
-    for (const entry of [...this.entries.values()]) if (!keeps(entry)) this.remove(entry)
+    for (const entry of [...this.entries.values()]) {
+      if (keeps(entry)) continue
+      this.remove(entry)
+      // A receive may still hold the entry, and must not take it for leased. Acknowledged ones end in this state, too.
+      entry.state = 'leaving'
+    }
     const { keys } = this.#options
     for (const offset of this.gone) this.#deletions.push(keys.goneOffset(this.level, offset))
     this.gone.clear()

@@ -12,6 +12,7 @@ import { messageTo } from '../testing/core-cluster.ts'
 import { QUEUE, QueueBench, valuesOf } from '../testing/queue-fixtures.ts'
 import { settle } from '../testing/virtual-clock.ts'
 import { queuePrefix } from './queue-keys.ts'
+import { QueuePicker } from './queue-picker.ts'
 
 const RECEIVE: { readonly kind: 'receive' } & ReceiveOptions = {
   kind: 'receive',
@@ -284,6 +285,23 @@ describe('receive', () => {
     const reply = await second
     expect(reply).toMatchObject({ messages: [{ deliveries: 1 }] })
     expect(await bench.handle({ ...RECEIVE, attempt })).toEqual(reply)
+  })
+
+  test('that is given up brings nothing back that was purged while it was served', async () => {
+    const bench = await owned()
+    await bench.send(['purged'])
+    const caller = new AbortController()
+    const { next } = QueuePicker.prototype
+    vi.spyOn(QueuePicker.prototype, 'next')
+      .mockImplementationOnce(next)
+      .mockImplementationOnce(async () => {
+        await bench.handle({ kind: 'purge' })
+        caller.abort()
+        return undefined
+      })
+    await (await bench.queue()).handle({ ...RECEIVE, max: 2 }, caller.signal)
+    await settle()
+    expect(await bench.figures()).toMatchObject({ ready: 0, inFlight: 0 })
   })
 
   test('of an attempt of a broker is another one after a while', async () => {
