@@ -46,13 +46,13 @@ export class Attempts {
    * The messages that the attempt got before. Undefined: it is another one, or some of them are not leased to it any
    * more.
    */
-  find(name: string): readonly Received[] | undefined {
+  find(name: string): readonly Given[] | undefined {
     const known = this.#ofBrokers.get(name) ?? this.#ofClients.get(name)
     if (known === undefined || known.untilMs <= this.#nowMs()) return undefined
     const holds = known.given.every(
       ({ entry, received }) => entry.state === 'leased' && entry.lease === received.receipt.lease,
     )
-    return holds ? known.given.map(({ received }) => received) : undefined
+    return holds ? known.given : undefined
   }
 }
 

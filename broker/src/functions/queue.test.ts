@@ -409,6 +409,27 @@ describe('a queue', () => {
     expect(await bench.receive({ max: 2, attempt: 'x' })).toEqual([])
   })
 
+  test.each([false, true])('the same attempt begins its leases anew (moved: %s)', async (moves) => {
+    const bench = await benchOf({ leaseMs: 1_000 })
+    await bench.send(['a'])
+    await bench.receive({ attempt: 'x' })
+    await bench.clock.advance(900)
+    await bench.receive({ attempt: 'x' })
+    if (moves) await bench.own()
+    await bench.clock.advance(900)
+    expect(await bench.receive()).toEqual([])
+    await bench.clock.advance(200)
+    expect(await bench.receive()).toMatchObject([{ deliveries: 2 }])
+  })
+
+  test('the same attempt gets nothing that was purged', async () => {
+    const bench = await benchOf({ leaseMs: 1_000 })
+    await bench.send(['a'])
+    await bench.receive({ attempt: 'x' })
+    await bench.handle({ kind: 'purge' })
+    expect(await bench.receive({ attempt: 'x' })).toEqual([])
+  })
+
   test('a message that is sent again is stored once, by id or by content, for a time', async () => {
     const bench = await benchOf({ deduplicationMs: 1_000, deduplicationBy: 'content' })
     const byId = ['a', { 'deduplication-id': 'x' }] as const

@@ -87,9 +87,19 @@ export class Receivers {
   receive(options: ReceiveOptions, signal?: AbortSignal): Promise<QueueReply> {
     const { attempt } = options
     const again = attempt === undefined ? undefined : this.#attempts.find(attempt)
-    if (again !== undefined) return this.#whenStored(again)
+    if (again !== undefined) return this.#giveAgain(again, options)
     if (options.selector === undefined) return this.#ask(options, undefined, signal)
     return this.#askFor(options, signal)
+  }
+
+  /** The receiver has not had them so far, so its time begins now. */
+  #giveAgain(given: readonly Given[], { leaseMs }: ReceiveOptions): Promise<QueueReply> {
+    const { store } = this.#options
+    const untilMs = store.nowMs + (leaseMs ?? store.policy.leaseMs)
+    store.batch(() => {
+      for (const { entry } of given) if (entry.untilMs < untilMs) store.extend(entry, untilMs)
+    })
+    return this.#whenStored(given.map(({ received }) => received))
   }
 
   /** A selector may have to look through a deep queue before it is known that there is nothing. */
