@@ -672,6 +672,17 @@ describe('a read that fails', () => {
   })
 })
 
+test('messages stay free when the lease of the broker lapses while they are read', async () => {
+  await send('a')
+  vi.spyOn(ReadAhead.prototype, 'read').mockImplementationOnce(async (served) => {
+    bench.logs.isMember = () => false
+    return (await served.read(0, { bytesMax: PULL_BYTES })).batches
+  })
+  expect(await take('one', { partition: 0 })).toEqual([])
+  bench.logs.isMember = () => true
+  expect(await take('two')).toMatchObject([{ count: 1 }])
+})
+
 test('receipt handles are read as they were written, and nothing else is one', () => {
   const receipt = {
     topic: '17',

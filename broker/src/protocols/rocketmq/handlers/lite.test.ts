@@ -7,6 +7,7 @@ import type { Fields } from '../codec/remoting-command.ts'
 import { joinProperties, parseProperties, readStored } from '../codec/stored-message.ts'
 import { CLIENT_SILENCE_MS, LITE_CLIENTS_MAX } from '../limits.ts'
 import { PROPERTY, REQUEST, RESPONSE } from '../packets.ts'
+import { LiteIndex } from '../shards/lite-index.ts'
 
 let bench: RocketMqBench
 let client: RocketMqClient
@@ -77,6 +78,18 @@ test('a client pops its lite topics in order, and settles by their names', async
   expect(again).toMatchObject({ offsets: ['1'], counts: '1' })
   expect((await ask(REQUEST.ackMessage, { ...place, extraInfo })).code).toBe(0)
   expect((await pop()).offsets).toEqual(['2'])
+})
+
+test('messages stay free when the lease of the broker lapses while they are read', async () => {
+  await send('a')
+  await subscribe(['a'])
+  vi.spyOn(LiteIndex.prototype, 'message').mockImplementationOnce(function (this: LiteIndex, at) {
+    bench.logs.isMember = () => false
+    return this.message(at)
+  })
+  expect((await pop()).offsets).toEqual([])
+  bench.logs.isMember = () => true
+  expect(await pop()).toMatchObject({ offsets: ['0'], counts: '0' })
 })
 
 test('a subscription begins where it is told to, and ends', async () => {

@@ -179,7 +179,10 @@ export class LitePops implements Pick<Answering, keyof LitePopCalls> {
       withdrawUnread(share, asked.lease, runs)
       throw error
     }
-    if (!index.isServed) return []
+    if (!index.isServed) {
+      withdrawUnread(share, asked.lease, runs)
+      return []
+    }
     if (verdicts.length > 0) await share.settle(asked.lease, verdicts)
     return found
   }

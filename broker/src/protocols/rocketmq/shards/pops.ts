@@ -327,12 +327,16 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
               else found.push({ record, partition, count: span.count, share })
             }
           }
-          if (!served.isServed) return []
           pass(span.last + 1)
         }
       } catch (error) {
         withdrawUnread(share, lease, runs)
         throw error
+      }
+      // The shard stays here if the broker's own lease has only lapsed for a moment.
+      if (!served.isServed) {
+        withdrawUnread(share, lease, runs)
+        return []
       }
       if (verdicts.length > 0) await share.settle(lease, verdicts)
       if (found.length > 0) return found
