@@ -66,11 +66,16 @@ interface ShardPart {
 /** The parts begin and end with their shard, in this order. A new kind of part is one more entry. */
 function partsOf(hosted: HostedShard): readonly ShardPart[] {
   const { sessions, groups, schedule, queues, retained, claims, transactions, relays } = hosted
-  const { coordinator } = transactions
+  const { coordinator, participant } = transactions
   const stored = [sessions, groups, schedule, queues, retained, claims, coordinator, relays]
   // The writer has loaded its sweeper before anything else.
   const { sweeper } = hosted.writer
-  return [...stored, hosted.logs, { start: () => sweeper.start(), stop: () => sweeper.stop() }]
+  return [
+    ...stored,
+    participant,
+    hosted.logs,
+    { start: () => sweeper.start(), stop: () => sweeper.stop() },
+  ]
 }
 
 /** Rejects with a StorageError. */

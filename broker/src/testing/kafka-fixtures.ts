@@ -277,6 +277,7 @@ export class KafkaBench {
     const { writer, storage, errors } = this.logs
     const onError = (error: Error): void => void errors.push(error)
     const transactions = this.#transactions.host({ writer, storage, logs, onError })
+    await transactions.participant.load()
     await transactions.coordinator.load()
     const { shard, epoch } = writer
     this.#hosted = { shard, epoch, writer, logs, transactions } as unknown as HostedShard

@@ -129,6 +129,8 @@ export class CommittedOffsets {
           writer.deleteRange(from, to)
           participant.forgetOffsets(group)
         })
+        // This is not in the batch, since any number of transactions may be open.
+        participant.overtakeOffsets(group, change.commit ?? [])
         return this.#note(group, new Promise((resolve) => writer.onCommit(resolve)))
       },
     }

@@ -37,11 +37,29 @@ export class TransactionParticipant {
   readonly #revisions = new Map<string, number>()
   /** Offsets whose end is staged. Storage shows it before it answers the commit, and so before the revision changes. */
   readonly #ending = new Set<{ readonly group: string; readonly found: readonly Pending[] }>()
-  /** Groups that were deleted here. */
-  #forgotten = 0
+  /** The keys of the pending offsets that still count, staged ones included, by group and `pendingPrefix`. */
+  readonly #open = new Map<string, Map<string, Set<string>>>()
 
   constructor(options: TransactionParticipantOptions) {
     this.#options = options
+  }
+
+  /** Rejects with a StorageError. */
+  async load(): Promise<void> {
+    const { storage, writer } = this.#options
+    for await (const { key } of scanAll(storage, writer.shard, rangeOf(PENDING))) {
+      const parts = key.slice(PENDING.length).split('\0')
+      const transaction = { producerId: Number(parts.at(-4)), sequence: Number(parts.at(-3)) }
+      this.#keysOf(parts.slice(0, -4).join('\0'), transaction).add(key)
+    }
+  }
+
+  #keysOf(group: string, transaction: TransactionNumber): Set<string> {
+    const prefix = pendingPrefix(group, transaction)
+    const open = this.#open.get(group) ?? new Map<string, Set<string>>()
+    const keys = open.get(prefix) ?? new Set()
+    this.#open.set(group, open.set(prefix, keys))
+    return keys
   }
 
   /** Resolves when it is durable. Rejects with a StorageError, and BrokerError UNAVAILABLE when the shard is lost. */
@@ -67,17 +85,30 @@ export class TransactionParticipant {
     offsets: readonly CommittedOffset[],
   ): Promise<CommitOutcome> {
     const { writer } = this.#options
+    const keys = this.#keysOf(group, transaction)
     for (const offset of offsets) {
-      writer.put(pendingKey(group, transaction, offset), encodeJson(offset))
+      const key = pendingKey(pendingPrefix(group, transaction), offset)
+      keys.add(key)
+      writer.put(key, encodeJson(offset))
     }
     return new Promise((resolve) => writer.onCommit(resolve))
+  }
+
+  /** Stages it: these are committed without a transaction, and none that ends later may bring older ones back. */
+  overtakeOffsets(group: string, offsets: readonly CommittedOffset[]): void {
+    for (const [prefix, keys] of this.#open.get(group) ?? []) {
+      for (const offset of offsets) {
+        const key = pendingKey(prefix, offset)
+        if (keys.delete(key)) this.#options.writer.delete(key)
+      }
+    }
   }
 
   /** Stages it: the group is gone, and no transaction commits anything of it any more. */
   forgetOffsets(group: string): void {
     const { from, to } = rangeOf(groupPrefix(group))
     this.#options.writer.deleteRange(from, to)
-    this.#forgotten++
+    this.#open.delete(group)
   }
 
   /** The offsets that open transactions will commit. Rejects with a StorageError. */
@@ -92,8 +123,14 @@ export class TransactionParticipant {
     { producerId, sequence, commit }: TransactionEnd,
   ): Promise<void> {
     const { writer } = this.#options
-    const range = rangeOf(pendingPrefix(group, { producerId, sequence }))
-    const found = await this.#settled(range)
+    const prefix = pendingPrefix(group, { producerId, sequence })
+    await this.#durable()
+    const stored = await this.#scan(rangeOf(prefix))
+    // Offsets may have been overtaken meanwhile, or deleted with their group.
+    const open = this.#open.get(group)
+    const found = stored.filter(({ key }) => open?.get(prefix)?.has(key))
+    open?.delete(prefix)
+    if (open?.size === 0) this.#open.delete(group)
     for (let from = 0; from < found.length; from += OFFSETS_TOGETHER_MAX) {
       writer.batch(() => {
         for (const { key, offset } of found.slice(from, from + OFFSETS_TOGETHER_MAX)) {
@@ -108,16 +145,6 @@ export class TransactionParticipant {
       this.#ending.delete(ending)
       this.#revisions.set(group, this.revisionOf(group) + 1)
     })
-  }
-
-  /** Finds everything that was staged before, and nothing of a group that is deleted meanwhile. */
-  async #settled(range: KeyRange): Promise<Pending[]> {
-    for (;;) {
-      const before = this.#forgotten
-      await this.#durable()
-      const found = await this.#scan(range)
-      if (this.#forgotten === before) return found
-    }
   }
 
   async #durable(): Promise<void> {
@@ -145,10 +172,6 @@ function pendingPrefix(group: string, { producerId, sequence }: TransactionNumbe
   return `${groupPrefix(group)}${producerId}\0${sequence}\0`
 }
 
-function pendingKey(
-  group: string,
-  transaction: TransactionNumber,
-  { topicId, partition }: CommittedOffset,
-): string {
-  return `${pendingPrefix(group, transaction)}${topicId}\0${partition}`
+function pendingKey(prefix: string, { topicId, partition }: CommittedOffset): string {
+  return `${prefix}${topicId}\0${partition}`
 }

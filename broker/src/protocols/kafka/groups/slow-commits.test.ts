@@ -144,6 +144,29 @@ test.each([0, 1, 2, 3])(
   },
 )
 
+test.each([false, true])('a transaction leaves a later offset alone (moved: %s)', async (moves) => {
+  const end = await inTransaction(4)
+  await writer.ask(TXN_OFFSET_COMMIT, 3, { ...end, topics: topicsWith(1, 4) })
+  if (moves) await bench.own()
+  await commit(0, 2)
+  await commit(1, 2)
+  await writer.ask(TXN_OFFSET_COMMIT, 3, { ...end, topics: topicsWith(1, 5) })
+  if (moves) await bench.own()
+  await writer.ask(END_TXN, 3, end)
+  expect(await stable()).toEqual([2, 5])
+})
+
+test.each([0, 1, 2])('and one that comes %i commits after it began to end', async (before) => {
+  const end = await inTransaction(4)
+  slowCommits('write')
+  writer.send(END_TXN, 3, end)
+  for (let step = 0; step < 8; step++) {
+    if (step === before) await commit(0, 2)
+    await bench.logs.clock.advance(SLOW_MS)
+  }
+  expect(await stable()).toEqual([2, -1])
+})
+
 test('an offset that is on its way to storage does not expire with the one before it', async () => {
   bench.offsetsRetentionMs = 1_000
   await commit(0, 1)
