@@ -180,8 +180,11 @@ export class Amqp10Bench {
   servers = ['127.0.0.1:5672', '[::1]:5772']
   #port = 10_000
 
-  /** `products`: as `--amqp-product` takes them. */
-  constructor(products?: string) {
+  /** `products`: as `--amqp-product` takes them. `core` stands in for the parts in memory. */
+  constructor(
+    products?: string,
+    core: Partial<ConstructorParameters<typeof Amqp10Server>[0]> = {},
+  ) {
     const { clock } = this
     const { exchanges, queues, consuming, committing, publishTo, leadsSomewhere } = this.broker
     const { resources } = this
@@ -240,6 +243,7 @@ export class Amqp10Bench {
         isOutOfMemory: () => false,
         serverOf: () => undefined,
       }),
+      ...core,
     })
   }
 

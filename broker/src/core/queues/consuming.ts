@@ -44,7 +44,7 @@ export interface ConsumeOptions {
    * only queue.
    */
   readonly onMessage: (message: Received) => void
-  /** The queue was deleted, or its new owner refuses the consumer: nothing more comes. */
+  /** The queue was deleted, or its new owner refuses the consumer: nothing more comes. A refused one keeps its messages. */
   readonly onEnd: (reason: 'deleted' | 'refused') => void
 }
 

@@ -172,7 +172,8 @@ export class Consumer implements Settler {
 
   #ended(): void {
     this.#isCancelled = true
-    this.#source = undefined
+    // A queue whose next owner has refused it still waits for the outcomes of what the client has.
+    if (this.#unsettled === 0) this.close()
     this.#channel.consumerEnded(this)
   }
 }

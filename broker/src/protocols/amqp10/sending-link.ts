@@ -149,7 +149,8 @@ export class SendingLink extends Link implements DeliveringLink {
   }
 
   #lose(reason: 'deleted' | 'refused'): void {
-    this.#consumer = undefined
+    // A consumer that was refused still has messages to give back.
+    if (reason === 'deleted') this.#consumer = undefined
     const { endpoint } = this.session
     if (reason === 'deleted' && endpoint.hasMade(this.#resolved?.queue ?? '')) {
       // The cluster has given this broker up. Qpid JMS makes everything again after a close, and nothing after a detach.
