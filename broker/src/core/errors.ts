@@ -33,3 +33,8 @@ export class SilentShardError extends BrokerError {
 export function errorOf(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown))
 }
+
+/** Throws the error again, unless it says that what was asked is not there. */
+export function unlessGone(error: unknown): undefined {
+  if (!(error instanceof BrokerError) || error.code !== 'NOT_FOUND') throw error
+}

@@ -3,7 +3,7 @@
  * if need be: all of it or nothing, whoever dies. Each part may be repeated: queues know moves by their names, and receipts.
  */
 import type { StorageAdapter } from '@robust/storage-adapters'
-import { BrokerError } from '../core/errors.ts'
+import { BrokerError, unlessGone } from '../core/errors.ts'
 import type { Clock } from '../core/ports/clock.ts'
 import { type CommitPlan, decodePlan, type Send } from '../core/queues/commit-plan.ts'
 import type { CommitResult } from '../core/queues/committing.ts'
@@ -269,8 +269,4 @@ function keeping({ settlements }: CommitPlan['settlements'][number]): QueueReque
 
 function isGranted(reply: QueueReply | undefined): boolean {
   return reply?.kind !== 'done' || reply.existed
-}
-
-function unlessGone(error: unknown): undefined {
-  if (!(error instanceof BrokerError) || error.code !== 'NOT_FOUND') throw error
 }

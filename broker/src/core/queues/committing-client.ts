@@ -1,5 +1,6 @@
 /** Transactions over queues: one plan of all that they do, for a shard that sees to it. */
 import type { NewRecord } from '@robust/storage-adapters'
+import { unlessGone } from '../errors.ts'
 import type { Routing } from '../exchanges/exchanges.ts'
 import { type Message, MOVE_TOKEN, withAddress } from '../message.ts'
 import { toRecord } from '../record.ts'
@@ -49,7 +50,7 @@ export class CommittingClient implements Committing {
     if (at === undefined) return 'accepted'
     const only = onlyRequestOf(id, plan)
     if (only !== undefined) {
-      await ask(at, only)
+      await ask(at, only).catch(unlessGone)
       return 'accepted'
     }
     const reply = await ask(at, { kind: 'commit', id, plan: encodePlan(plan) })

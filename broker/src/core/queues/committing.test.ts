@@ -1,4 +1,4 @@
-// Transactions over queues of several shards, whose owners come and go.
+// Long, and one idea: transactions over queues of several shards, whose owners come and go.
 
 import { createMemoryStorage, StorageError } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
@@ -499,4 +499,13 @@ test('nobody else gets what a commit acknowledges, however long it waits for roo
   await cluster.clock.advance(3_000)
   expect(await drain(a, nameAt(2)), state.outcome).toEqual(['out'])
   expect(other.values).toEqual([])
+})
+
+test('a commit is accepted though its only queue is deleted while it is under way', async () => {
+  await a.queues.client.ask(one, { kind: 'retire', ifEmpty: false, ifUnused: false })
+  const state = commit([], [one], 'm')
+  await settle()
+  await a.queues.client.delete(one)
+  await cluster.clock.advance(1_000)
+  expect(state.outcome).toBe('accepted')
 })
