@@ -280,7 +280,8 @@ export class PushConsumers {
       keptMs: attach.keptMs,
       limit,
       state: 'open',
-      isCounted: state.state === 'open' && !attach.isHidden,
+      // One that comes as cancelled counts until `#cancel`, by which a queue learns that its last consumer has gone.
+      isCounted: state.state === 'open' ? !attach.isHidden : before?.isCounted === true,
       consumer: undefined,
     }
     const options = this.#consumerOf(known, state)

@@ -247,3 +247,14 @@ test('thousands come and go, and leave nothing', async () => {
     expect(await storage.logs(shard)).toEqual([])
   }
 })
+
+test('a queue goes with its last consumer, which is cancelled while the stream to the owner is broken', async () => {
+  const name = nameAt('b')
+  await a.queues.client.create(name, { lifetime: UNUSED })
+  const { consumer } = await ConsumerProbe.open(a, { queue: name })
+  await cluster.cut('a', 'b')
+  void consumer.cancel()
+  await cluster.cut('a', 'b', false)
+  await cluster.clock.advance(60_000)
+  expect(isThere(name)).toBe(false)
+})
