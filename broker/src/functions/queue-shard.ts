@@ -96,6 +96,8 @@ export interface QueueShardOptions extends QueueResources {
 const CARE_MS = 1_000
 /** A queue that was to be deleted and is still there after so long goes on. */
 const RETIRED_MS = 10_000
+/** Brokers tell a new owner of their consumers within this time, also if their first try has failed. */
+const CONSUMERS_KNOWN_MS = 3_000
 /** Queues that are opened at once when the shard begins. */
 const OPENINGS_MAX = 8
 /** How long the next owner leaves to consumers what they had, and of how many messages a queue may do so. */
@@ -129,6 +131,7 @@ export class QueueShard implements HostedQueues {
   readonly #temporary: TemporaryQueues
   readonly #commits: Commits
   #timer: Timer | undefined
+  #startedAtMs = 0
   #stopped = false
 
   constructor(options: QueueShardOptions) {
@@ -153,6 +156,7 @@ export class QueueShard implements HostedQueues {
 
   /** Leases, delays and tasks go on: everything that is stored is opened. */
   start(): void {
+    this.#startedAtMs = this.#options.clock.nowMs()
     this.#commits.start()
     this.#dropDeleted()
     void this.#beginAll([...this.#options.queuesOf(this.#options.writer.shard)])
@@ -220,6 +224,9 @@ export class QueueShard implements HostedQueues {
       return { kind: 'retired', outcome: 'in-use', ready }
     }
     if (ifEmpty && length > 0) return { kind: 'retired', outcome: 'not-empty', ready }
+    const isEarly = this.#options.clock.nowMs() < this.#startedAtMs + CONSUMERS_KNOWN_MS
+    // The broker asks again, and by then the consumers of the owner before are here.
+    if (ifUnused && isEarly && queue.isInherited) throw moved()
     this.#retired.add(queue)
     this.#options.clock.after(RETIRED_MS, () => this.#retired.delete(queue))
     return { kind: 'retired', outcome: 'done', ready }

@@ -89,6 +89,8 @@ export class Queue {
   readonly traffic: Traffic
   /** So many calls of `settle` have staged nothing yet, since they read messages first. */
   readings = 0
+  /** An owner before has stored something of it. */
+  isInherited = false
   readonly #options: QueueOptions
   readonly #picker: QueuePicker
   readonly #departures: Departures
@@ -143,7 +145,8 @@ export class Queue {
 
   /** Rejects with a StorageError, and may be tried again. */
   async load(): Promise<void> {
-    if (!(await this.store.load())) return
+    this.isInherited = await this.store.load()
+    if (!this.isInherited) return
     await this.store.each(this.store.keys.prepared, (key, value) =>
       this.transactions.restore(key, value),
     )

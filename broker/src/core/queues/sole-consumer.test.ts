@@ -112,3 +112,22 @@ describe('an exclusive consumer', () => {
     expect([other.values, other.end]).toEqual([['1'], undefined])
   })
 })
+
+test.each([
+  ['in-use', 'stays'],
+  ['done', 'has gone'],
+])(
+  'a new owner answers a deletion if unused with %s when the consumer %s',
+  async (outcome, what) => {
+    await far.queues.client.create(queue, {})
+    await sendTo(next, queue, '1')
+    const { consumer } = await ConsumerProbe.open(far, { queue })
+    await killOwner()
+    if (what !== 'stays') consumer.close()
+    const reply = next.queues.client.ask(queue, { kind: 'retire', ifEmpty: false, ifUnused: true })
+    await settle()
+    await link()
+    await cluster.clock.advance(5_000)
+    expect(await reply).toMatchObject({ outcome })
+  },
+)
