@@ -188,7 +188,10 @@ export class ClientConsumer implements QueueConsumer {
   receive(attachment: number, message: Received): void {
     if (attachment !== this.#attachment) {
       // Nobody gives it again: it was done when the owner before pushed it.
-      if (this.#options.wanted.settled && !this.isClosed) this.#hand(message)
+      if (!this.#options.wanted.settled || this.isClosed) return
+      this.#credit--
+      if (this.#draining === undefined) this.#tell()
+      this.#hand(message)
       return
     }
     this.#received++

@@ -667,3 +667,16 @@ test('a delivery counts after a move though there were too many to hand over', a
   await cluster.handOver(shardOfQueue(queue), 'c')
   expect(other.messages.map(({ deliveries }) => deliveries)).toEqual([2])
 }, 30_000)
+
+test('a settled message that comes late from the owner before uses credit', async () => {
+  const queue = await queueAt('b')
+  const probe = await ConsumerProbe.open(a, { queue, credit: 1, settled: true, needsCredit: true })
+  cluster.latencyMs = () => 50
+  await sendTo(b, queue, '1')
+  await settle()
+  await cluster.handOver(shardOfQueue(queue), 'a')
+  await cluster.clock.advance(100)
+  await sendTo(a, queue, '2')
+  await settle()
+  expect(probe.values).toEqual(['1'])
+})
