@@ -815,7 +815,7 @@ export class Queue {
       return offset < BESIDE_LOG && (offset < lane.next || lane.gone.has(offset))
     }
     if (lease.epoch < entry.bornIn) return false
-    return entry.state === 'leaving' || !sameLease(entry.lease ?? lease, lease)
+    return entry.state === 'leaving' || !isLastLease(entry, lease)
   }
 
   /**
@@ -912,7 +912,7 @@ export class Queue {
     // A connected consumer keeps its messages, whatever an old receipt says.
     const takesAny =
       'anyLease' in action && action.anyLease === true && entry.consumer === undefined
-    const isLast = takesAny || entry.lease === undefined || sameLease(entry.lease, receipt.lease)
+    const isLast = takesAny || isLastLease(entry, receipt.lease)
     if (entry.state === 'leaving') return 'gone'
     if (!isLast) return 'stale'
     const isLeased = entry.state === 'leased'
@@ -947,6 +947,12 @@ export class Queue {
         return action satisfies never
     }
   }
+}
+
+/** An owner that has died may have given the message out again, and stored only the lease before. */
+function isLastLease({ state, lease: known }: Entry, lease: ReceiptHandle['lease']): boolean {
+  if (known === undefined || sameLease(known, lease)) return true
+  return state !== 'leased' && isNewerLease(lease, known)
 }
 
 /** Nobody got the message since the receipt was given. */

@@ -509,3 +509,22 @@ test('a commit is accepted though its only queue is deleted while it is under wa
   await cluster.clock.advance(1_000)
   expect(state.outcome).toBe('accepted')
 })
+
+test.each(['a commit', 'an acknowledgement'])(
+  '%s holds for a second delivery that the dead owner had not stored',
+  async (what) => {
+    const { consumer, messages } = await consumed(one)
+    consumer.settle(messages.splice(0), { kind: 'released', failed: true })
+    await settle()
+    consumer.addCredit(1)
+    await settle()
+    await cluster.kill('b')
+    if (what === 'a commit') commit(messages, [from], 'out')
+    else consumer.settle(messages, { kind: 'accepted' })
+    await settle()
+    await cluster.own(shardOfQueue(one), 'c')
+    await cluster.clock.advance(3_000)
+    consumer.close()
+    expect(await drain(a, one)).toEqual([])
+  },
+)
