@@ -107,6 +107,8 @@ interface StoredEntry {
   readonly a?: number
   readonly d?: number
   readonly f?: number
+  /** An owner before may have given it out; older brokers do not say. */
+  readonly o?: 1
   readonly l?: readonly [epoch: number, number: number]
   readonly u?: number
   /** The length of the lease or the wait; older brokers do not say. */
@@ -129,6 +131,7 @@ export function encodeEntry(entry: Entry): Uint8Array {
     ...(expiresAtMs > 0 && { x: expiresAtMs }),
     ...(entry.agesFromMs >= 0 && { a: entry.agesFromMs }),
     ...(deliveries > 0 && { d: deliveries, f: firstDeliveredAtMs }),
+    ...(entry.wasGiven && { o: 1 as const }),
     ...(lease !== undefined && { l: [lease.epoch, lease.number] as const }),
     ...(holds && { u: untilMs, n: entry.lengthMs }),
     ...(entry.state === 'waiting' && { w: 1 as const }),
@@ -159,6 +162,7 @@ export function decodeEntry(
   })
   entry.deliveries = stored.d ?? 0
   entry.firstDeliveredAtMs = stored.f ?? 0
+  entry.wasGiven = stored.o === 1
   if (stored.l !== undefined) entry.lease = { epoch: stored.l[0], number: stored.l[1] }
   entry.untilMs = stored.u ?? 0
   entry.lengthMs = stored.n ?? 0

@@ -309,9 +309,9 @@ export class PushConsumers {
     const now = this.#known.get(id)
     // Attached once more meanwhile: what it has is taken over.
     if (now !== known && now !== undefined) return UNKNOWN
-    if (now === undefined || !this.#options.isMember(node, nodeEpoch)) {
-      await this.#remove(known, false)
-    } else if (state.state === 'cancelled' || known.state === 'cancelled') this.#cancel(known)
+    const hasDied = !this.#options.isMember(node, nodeEpoch)
+    if (now === undefined || hasDied) await this.#remove(known, hasDied)
+    else if (state.state === 'cancelled' || known.state === 'cancelled') this.#cancel(known)
     this.#options.queue.wake()
     return this.#pushedTo(known, state)
   }

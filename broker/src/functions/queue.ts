@@ -410,8 +410,16 @@ export class Queue {
     const { store } = this
     const lane = store.findLane(receipt.level)
     if (receipt.queueId !== this.id || lane === undefined) return undefined
-    const known = lane.entries.get(receipt.offset)
-    const entry = known ?? (await store.enterAhead(lane, receipt.offset))?.entry
+    if (!lane.entries.has(receipt.offset)) {
+      const { entry: entered } = (await store.enterAhead(lane, receipt.offset)) ?? {}
+      // The caller may not take it after all, and nobody looks at its place in the log again.
+      if (entered?.state === 'ready' && store.isHere(entered)) {
+        if (store.ordering.mayGo(entered)) store.makeReady(entered)
+        else store.park(entered)
+      }
+    }
+    // Another request may have entered it during the read.
+    const entry = lane.entries.get(receipt.offset)
     return entry !== undefined && isStillIts(entry, receipt) ? entry : undefined
   }
 

@@ -510,6 +510,19 @@ test('a commit is accepted though its only queue is deleted while it is under wa
   expect(state.outcome).toBe('accepted')
 })
 
+test('a commit that is overtaken at a new owner leaves its other messages to be consumed', async () => {
+  const probes = [await consumed(), await consumed(one), await consumed(one)]
+  await cluster.kill('b')
+  for (const { consumer } of probes.slice(1)) consumer.close()
+  await cluster.own(shardOfQueue(one), 'c')
+  await ConsumerProbe.open(a, { queue: one, credit: 1 })
+  await settle()
+  const settled = probes.flatMap(({ messages }) => messages)
+  const state = commit(settled, [two], 'out')
+  await cluster.clock.advance(100)
+  expect([state.outcome, await drain(a, one)]).toEqual(['overtaken', ['job']])
+})
+
 test.each(['a commit', 'an acknowledgement'])(
   '%s holds for a second delivery that the dead owner had not stored',
   async (what) => {

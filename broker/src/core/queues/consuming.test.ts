@@ -680,3 +680,35 @@ test('a settled message that comes late from the owner before uses credit', asyn
   await settle()
   expect(probe.values).toEqual(['1'])
 })
+
+describe('a consumer that brings messages to a new owner', () => {
+  async function bring() {
+    const queue = await queueAt('b')
+    await sendTo(a, queue, '1')
+    const probe = await ConsumerProbe.open(cluster.join('c'), { queue, credit: 1 })
+    await settle()
+    await cluster.kill('b')
+    await cluster.cut('a', 'c')
+    await cluster.own(shardOfQueue(queue), 'a')
+    slowStorage()
+    await cluster.cut('a', 'c', false)
+    return { queue, probe }
+  }
+
+  test('leaves them as delivered when its broker dies while they are read', async () => {
+    const { queue } = await bring()
+    await cluster.kill('c')
+    await cluster.clock.advance(100)
+    const other = await ConsumerProbe.open(a, { queue, credit: 1 })
+    await cluster.clock.advance(100)
+    expect(other.messages).toMatchObject([{ deliveries: 2 }])
+  })
+
+  test('does not hide them from a request that reads them at the same time', async () => {
+    const { queue, probe } = await bring()
+    const receipts = probe.messages.map(({ receipt }) => receipt)
+    const reply = a.queues.client.ask(queue, { kind: 'resume', receipts, leaseMs: 1_000 })
+    await cluster.clock.advance(100)
+    expect(await reply).toMatchObject({ messages: [{ deliveries: 1 }] })
+  })
+})

@@ -131,3 +131,18 @@ test.each([
     expect(await reply).toMatchObject({ outcome })
   },
 )
+
+test('a message counts as given out after two owners have died, and its consumer', async () => {
+  await far.queues.client.create(queue, {})
+  await sendTo(next, queue, '1')
+  await ConsumerProbe.open(far, { queue, credit: 1 })
+  await settle()
+  await cluster.kill('owner')
+  await cluster.own(0, 'far')
+  await cluster.clock.advance(1_000)
+  await cluster.kill('far')
+  await cluster.own(0, 'next')
+  const other = await ConsumerProbe.open(next, { queue, credit: 1 })
+  await settle()
+  expect(other.messages).toMatchObject([{ deliveries: 2 }])
+})
