@@ -14,12 +14,13 @@ async function opened(storage = createMemoryStorage(), epoch = 1) {
   await writer.open()
   writer.sweeper.start()
   const lost: string[] = []
+  const pushed: number[] = []
   const inbox = new SessionQueue({
     session: 's',
     writer,
     storage,
     clock,
-    push: () => undefined,
+    push: (all) => pushed.push(...all.filter((one) => !one.released).map((one) => one.offset)),
     losses: {
       filling: () => undefined,
       messagesMax: () => Number.POSITIVE_INFINITY,
@@ -28,7 +29,7 @@ async function opened(storage = createMemoryStorage(), epoch = 1) {
     },
     onError: (error) => expect.fail(error.message),
   })
-  return { storage, writer, inbox, lost }
+  return { storage, writer, inbox, lost, pushed }
 }
 
 test('Inbox#loseAll leaves little that goes at once with the session, however much there was', async () => {
@@ -95,4 +96,33 @@ test('Inbox is not cut ahead of its tokens while storage is full', async () => {
   inbox.flush()
   await settle()
   expect(await storage.logs(1)).toMatchObject([{ startOffset: 0 }])
+})
+
+test.each(['before', 'after'])(
+  'Inbox sends the next window when a whole one is completed that was released %s the attach',
+  async (when) => {
+    const { inbox, pushed } = await opened()
+    for (let at = 0; at < 9; at++) void inbox.append(messageTo('m', 'x', { qos: 2 }), [])
+    await settle()
+    if (when === 'before') await inbox.release([0, 1])
+    inbox.attach(2)
+    if (when === 'after') await inbox.release([0, 1])
+    inbox.start()
+    await settle()
+    expect(pushed).toEqual([])
+    inbox.acknowledge([0, 1])
+    await settle()
+    expect(pushed).toEqual([2, 3])
+  },
+)
+
+test('Inbox does not send what was acknowledged between the attach and the start', async () => {
+  const { inbox, pushed } = await opened()
+  for (let at = 0; at < 9; at++) void inbox.append(messageTo('m', 'x'), [])
+  await settle()
+  inbox.attach(2)
+  inbox.acknowledge([0, 1])
+  inbox.start()
+  await settle()
+  expect(pushed).toEqual([2, 3])
 })

@@ -270,6 +270,7 @@ export class SessionQueue {
     for (const offset of offsets) {
       if (offset < this.#acknowledged || offset >= this.#committed || this.#done.has(offset))
         continue
+      if (offset >= this.#next && !this.#released.has(offset)) this.#inFlight++
       this.#released.add(offset)
       // The client has it; only the release is owed.
       this.#landed(offset)
@@ -348,7 +349,8 @@ export class SessionQueue {
     let bytes = 0
     while (this.#mayPush(deliveries.length) && bytes < REPLY_BYTES) {
       const offset = this.#next
-      if (this.#done.has(offset) || this.#released.has(offset)) {
+      // A client answers for what it got before this attach, so acknowledgements can be ahead.
+      if (offset < this.#acknowledged || this.#done.has(offset) || this.#released.has(offset)) {
         this.#next++
         if (this.#cache.first?.offset === offset) this.#dropCacheFirst()
         continue
