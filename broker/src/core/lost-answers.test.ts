@@ -115,6 +115,15 @@ describe('a connection', () => {
     expect(watcher.client.inbox).toEqual([])
   })
 
+  test('that was taken over unawares does not get the session back after a move', async () => {
+    const first = await connect(a, { will })
+    await cluster.own(0, 'b')
+    await cluster.cut('a', 'b')
+    await (await connect(b, { cleanStart: true })).session.detach(QUIETLY)
+    await cluster.cut('a', 'b', false)
+    expect([first.client.evictions, b.hosted.get(0)?.sessions.offline]).toEqual([1, 1])
+  })
+
   test('that failed does not detach the next one', async () => {
     const heal = await loseAnswer(() => connect(a))
     await cluster.clock.advance(2 * SHARD_WAIT_MS)

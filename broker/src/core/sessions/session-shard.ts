@@ -262,8 +262,8 @@ export class SessionShard {
         if (isNewer(attachment, known.connected)) {
           await this.#options.connections.evict(known.connected.node, to(known, known.connected))
         }
-      } else if (known !== undefined && attachment.epoch === this.#options.writer.epoch) {
-        // It was detached under this owner already, so this is an echo.
+      } else if (known !== undefined) {
+        // An attach is stored before it is answered, so this connection has ended or was taken over.
         return false
       }
       const session = known ?? newSession(name)
