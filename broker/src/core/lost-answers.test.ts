@@ -124,6 +124,18 @@ describe('a connection', () => {
     expect([first.client.evictions, b.hosted.get(0)?.sessions.offline]).toEqual([1, 1])
   })
 
+  test('does not cancel a will that fell due while its session had no owner', async () => {
+    const watcher = await subscriber(b, 't', { session: 'watcher' })
+    const { session } = await connect(a, { will: { ...will, delaySeconds: 2 } })
+    await session.detach({ ...QUIETLY, publishWill: true })
+    b.hosted.get(0)?.sessions.stop()
+    b.hosted.remove(0)
+    await cluster.clock.advance(3_000)
+    await Promise.all([connect(b), cluster.own(0, 'b')])
+    await cluster.clock.advance(1_000)
+    expect(watcher.client.inbox).toEqual(['gone'])
+  })
+
   test('that failed does not detach the next one', async () => {
     const heal = await loseAnswer(() => connect(a))
     await cluster.clock.advance(2 * SHARD_WAIT_MS)

@@ -27,6 +27,7 @@ import {
   encodeSession,
   filtersOf,
   isFleeting,
+  isWillDue,
   NO_TOKENS,
   newSession,
   nextWaitMs,
@@ -197,8 +198,10 @@ export class SessionShard {
       if (sameAttachment(session.connected, before)) await this.#disconnected(session, true)
       session = this.#sessions.get(request.session)
     }
-    if (session === undefined || !request.cleanStart) return session
-    await this.#publishWill(session)
+    if (session === undefined) return undefined
+    // A client that waits for a new owner comes before that owner's timers.
+    if (request.cleanStart || isWillDue(session, askedAtMs)) await this.#publishWill(session)
+    if (!request.cleanStart) return session
     await this.#delete(session)
     return undefined
   }
@@ -499,12 +502,11 @@ export class SessionShard {
   #due(session: Session): Promise<void> {
     return this.#inTurn(session.name, async () => {
       if (this.#sessions.get(session.name) !== session || session.connected !== undefined) return
-      const elapsed = this.#options.clock.wallMs() - session.detachedAtMs
+      const wallMs = this.#options.clock.wallMs()
+      const elapsed = wallMs - session.detachedAtMs
       const ended =
         session.expirySeconds !== EXPIRES_NEVER && elapsed >= session.expirySeconds * 1000
-      if (session.will !== undefined && (ended || elapsed >= session.will.delaySeconds * 1000)) {
-        await this.#publishWill(session)
-      }
+      if (ended || isWillDue(session, wallMs)) await this.#publishWill(session)
       if (!ended) {
         this.#schedule(session)
         return

@@ -61,6 +61,10 @@ export function nextWaitMs(session: Session, wallMs: number): number | undefined
   return Math.max(0, Math.min(...waits))
 }
 
+export function isWillDue({ will, detachedAtMs }: Session, wallMs: number): boolean {
+  return will !== undefined && Math.max(0, wallMs - detachedAtMs) >= will.delaySeconds * 1000
+}
+
 /** Its time to live counts from its publication, however long its client was connected. */
 export function publishedNow(message: Message, nowMs: number): Message {
   const { timestampMs, expiresAtMs } = message
