@@ -78,8 +78,8 @@ export interface SessionContext {
   readonly subscribeLive: (subscriptions: readonly LiveSubscription[]) => Promise<void>
   readonly unsubscribeLive: (subscriber: Subscriber, filter: string) => void
   readonly forget: (session: AttachedSession) => void
-  /** Resolves when nothing that the session published is under way; undefined: nothing is. */
-  readonly whenSettled: (session: AttachedSession) => Promise<void> | undefined
+  /** Runs `tell` when nothing that the session published is under way. */
+  readonly leave: (session: AttachedSession, tell: () => Promise<void>) => Promise<void>
 }
 
 const NO_SUBSCRIPTIONS: readonly LiveSubscription[] = []
@@ -354,8 +354,7 @@ export class AttachedSession implements Subscriber {
     this.#flushAcknowledgements()
     this.#end()
     this.#ending = options
-    const settled = this.#context.whenSettled(this)
-    return settled === undefined ? this.#leave(options) : settled.then(() => this.#leave(options))
+    return this.#context.leave(this, () => this.#leave(options))
   }
 
   #leave(options: DetachOptions): Promise<void> {
@@ -372,6 +371,8 @@ export class AttachedSession implements Subscriber {
 
   /** The owner says that another connection has the session. */
   evict(): void {
+    // The owner has not heard how it ended, and would publish a will that was withdrawn.
+    if (this.#ending !== undefined) void this.#leave(this.#ending)
     if (this.#closed) return
     this.#end()
     this.#events.evicted()

@@ -136,6 +136,26 @@ describe('a connection', () => {
     expect(watcher.client.inbox).toEqual(['gone'])
   })
 
+  test.each([false, true])(
+    'that left in order has no will when the next one is faster; a message under way: %s',
+    async (publishes) => {
+      const watcher = await subscriber(b, 't', { session: 'watcher' })
+      const { session } = await connect(a, { will })
+      if (publishes) {
+        cluster.latencyMs = () => 10
+        const receipt = { source: session.source, settle: () => undefined }
+        a.messaging.publish(messageTo('state', 'off', { qos: 0, retain: true }), receipt)
+      } else await cluster.cut('a', 'b')
+      void session.detach(QUIETLY)
+      await settle()
+      // The link is back, and the detach still waits for its next try.
+      vi.spyOn(a.messaging, 'changed').mockReturnValue()
+      await cluster.cut('a', 'b', false)
+      await Promise.all([connect(b), cluster.clock.advance(3_000)])
+      expect(watcher.client.inbox).toEqual([])
+    },
+  )
+
   test('that failed does not detach the next one', async () => {
     const heal = await loseAnswer(() => connect(a))
     await cluster.clock.advance(2 * SHARD_WAIT_MS)

@@ -79,7 +79,7 @@ export class Messaging {
   readonly #client: ShardClient
   readonly #retainedSearch: RetainedSearch
   readonly #sessions: NameTable<AttachedSession>
-  /** Connections that have ended, with messages that are still under way. */
+  /** Connections that have ended, until the owners of their sessions know. */
   readonly #leaving = new Map<string, AttachedSession>()
   /** Shard epochs at whose owner this broker's sessions are known. */
   readonly #epochs = new Map<number, number>()
@@ -413,18 +413,17 @@ export class Messaging {
       forget: (session) => {
         if (this.#sessions.get(session.name) === session) this.#sessions.delete(session.name)
       },
-      whenSettled: (session) => this.#whenSettled(session),
+      leave: (session, tell) => this.#leave(session, tell),
     }
   }
 
   /** Another connection of the session waits until then, or has the rest dropped. */
-  #whenSettled(session: AttachedSession): Promise<void> | undefined {
-    const settled = session.publishing && this.#settled(session.publishing)
-    if (settled === undefined) return undefined
+  async #leave(session: AttachedSession, tell: () => Promise<void>): Promise<void> {
     this.#leaving.set(session.name, session)
-    return settled.then(() => {
-      if (this.#leaving.get(session.name) === session) this.#leaving.delete(session.name)
-    })
+    const settled = session.publishing && this.#settled(session.publishing)
+    if (settled !== undefined) await settled
+    await tell()
+    if (this.#leaving.get(session.name) === session) this.#leaving.delete(session.name)
   }
 
   /** False: nothing is to be told under the system's addresses that begin with this level: nobody listens. */

@@ -282,6 +282,12 @@ export class SessionShard {
   }
 
   detach(request: DetachRequest): Promise<void> {
+    // The next connection may have the turn already, and must end this one as its client asked. [MQTT-3.14.4-3]
+    const leaving = this.#current(request.to)
+    if (leaving !== undefined) {
+      if (!request.publishWill) leaving.will = undefined
+      leaving.expirySeconds = request.expirySeconds ?? leaving.expirySeconds
+    }
     return this.#inTurn(request.to.session, async () => {
       const known = this.#sessions.get(request.to.session)
       const isNamed = known?.opening !== undefined && known.opening.requestId === request.requestId
