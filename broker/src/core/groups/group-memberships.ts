@@ -172,10 +172,11 @@ export class GroupMemberships {
   #enqueue(delivery: GroupDelivery): void {
     const { group, message, retain, identifier, receipt } = delivery
     if (receipt === undefined) return
-    const { token } = message
+    // The inbox takes a token once, and may have the message by another subscription too.
+    const token = message.token && `${message.token}@${this.#shardOf(group)}/${receipt.id}`
     if (token !== '') this.#enqueued.set(token, group)
     const identifiers = identifier === 0 ? [] : [identifier]
-    const entry = { message: withDelivery(message, 2, retain), identifiers }
+    const entry = { message: { ...withDelivery(message, 2, retain), token }, identifiers }
     this.#options.enqueue([entry]).then(
       () => this.#say(group, receipt, token === '' ? 1 : 0),
       () => {

@@ -1,4 +1,4 @@
-/** Shared subscriptions over several brokers' cores, with owners and members that go at any moment. */
+/** Shared subscriptions over several brokers' cores, with owners and members that go at any moment. Long, and one idea. */
 import { createMemoryStorage } from '@robust/storage-adapters'
 import { describe, expect, test, vi } from 'vitest'
 import { GroupShard } from '../../functions/group-shard.ts'
@@ -497,3 +497,15 @@ describe('exactly-once messages of a shared subscription', () => {
     },
   )
 })
+
+test.each(['t/#', '$share/other/t/#'])(
+  'a durable member that has %s too gets exactly-once messages by both, beyond its window',
+  async (filter) => {
+    const cluster = await clusterOf('a', 'b')
+    const options = { durable: true, subscription: { qos: 2, identifier: 1 } } as const
+    const { client, session } = await member(cluster, 'a', 'm', options)
+    await session.subscribe([wanting(filter, { qos: 2, identifier: 2 })])
+    await publish(cluster, 'b', 12, 2)
+    expect(client.inbox).toHaveLength(24)
+  },
+)
