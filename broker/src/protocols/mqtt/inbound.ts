@@ -80,7 +80,12 @@ class Owed implements PublishConfirm {
   }
 
   settle(outcome: PublishOutcome): void {
-    this.reasonCode = outcome === 'accepted' ? ReasonCode.success : ReasonCode.quotaExceeded
+    if (outcome === 'accepted') this.answer(ReasonCode.success)
+    else this.#inbound.refuse(this)
+  }
+
+  answer(reasonCode: number): void {
+    this.reasonCode = reasonCode
     this.#inbound.drain()
   }
 }
@@ -271,6 +276,15 @@ export class Inbound implements PublishConfirm {
 
   settle(): void {
     // Nobody is told.
+  }
+
+  /** No PUBREL follows a refusal, and a note that stayed would make the next message under its id a repetition. */
+  refuse(owed: Owed): void {
+    const answer = (): void => owed.answer(ReasonCode.quotaExceeded)
+    if (owed.type === PacketType.pubrec && this.#session.durable) {
+      const forgotten = this.#session.noteIncoming(owed.packetId, undefined)
+      forgotten.then(answer, (error) => this.#from.failed(error))
+    } else answer()
   }
 
   #refusePayload(view: PublishView): void {

@@ -313,3 +313,28 @@ describe('a session whose owner does not answer', () => {
     expect([early.publishes, late.publishes]).toEqual([[], []])
   })
 })
+
+describe('a lasting session that publishes with QoS 2', () => {
+  afterEach(() => void vi.restoreAllMocks())
+  const lasting = (clientId: string, broker = 0) =>
+    connected({ sessionExpiryInterval: 9 }, { clientId, clean: false }, broker)
+  const once = { qos: 2, messageId: 1 } as const
+
+  test('may use the packet id of a refused message on its next connection [MQTT-4.3.3-9]', async () => {
+    const policy = { lengthMax: 1, overflow: 'reject' } as const
+    const queues = bench.cluster.nodes.get('b0')?.queues.client
+    await queues?.create('full', { bindings: ['refused/full'], policy })
+    const first = await lasting('refused')
+    first.publish('refused/full', 'fills', { qos: 1, messageId: 9 })
+    await first.next('puback')
+    const reader = await lasting(nextName())
+    await reader.subscribe('refused/#', 2)
+    first.publish('refused/full', 'old', once)
+    expect((await first.next('pubrec')).reasonCode).toBe(ReasonCode.quotaExceeded)
+    await reader.next('publish')
+    const second = await lasting('refused')
+    second.publish('refused/not', 'new', once)
+    expect((await second.next('pubrec')).reasonCode).toBe(ReasonCode.success)
+    expect(String((await reader.next('publish')).payload)).toBe('new')
+  })
+})
