@@ -425,12 +425,19 @@ export class Inbound implements PublishConfirm {
     }
     const entry = { message, owed, noted: false }
     this.#noting.push(entry)
+    // It is under way from now on, so neither the will nor the next connection passes it.
+    const { source } = session
+    source.began()
     session.noteIncoming(packetId, token).then(
       () => {
         entry.noted = true
-        this.#routeNoted()
+        if (!source.isDropped) this.#routeNoted()
+        source.ended()
       },
-      (error) => this.#from.failed(error),
+      (error) => {
+        source.ended()
+        this.#from.failed(error)
+      },
     )
   }
 

@@ -320,6 +320,25 @@ describe('a lasting session that publishes with QoS 2', () => {
     connected({ sessionExpiryInterval: 9 }, { clientId, clean: false }, broker)
   const once = { qos: 2, messageId: 1 } as const
 
+  test('publishes nothing more by a connection that was taken over', async () => {
+    const watch = await watcher('overtaken')
+    const first = await lasting('overtaken')
+    let noted = (): void => undefined
+    const note = vi.spyOn(AttachedSession.prototype, 'noteIncoming').mockReturnValueOnce(
+      new Promise((resolve) => {
+        noted = resolve
+      }),
+    )
+    first.publish('overtaken', 'old', once)
+    await eventually(() => note.mock.calls.length > 0)
+    const second = lasting('overtaken', 1)
+    await first.closed()
+    noted()
+    await second
+    await watch.ping()
+    expect(watch.publishes).toEqual([])
+  })
+
   test('may use the packet id of a refused message on its next connection [MQTT-4.3.3-9]', async () => {
     const policy = { lengthMax: 1, overflow: 'reject' } as const
     const queues = bench.cluster.nodes.get('b0')?.queues.client
