@@ -14,6 +14,7 @@ import type { ClaimRequest } from './claims.ts'
 import { BrokerError } from './errors.ts'
 import type { Routing } from './exchanges/exchanges.ts'
 import { filterMatches } from './filter-index.ts'
+import { forgetOldest } from './forget-oldest.ts'
 import { Forwarder } from './forwarder.ts'
 import type { GroupDelivery } from './groups/group-delivery.ts'
 import { shardOfGroup } from './groups/shared-filter.ts'
@@ -43,7 +44,7 @@ import type { Stamped, Stamps } from './queues/stamps.ts'
 import { RetainedSearch, type TakeRetained } from './retained-search.ts'
 import { deliverLive, NOBODY, type Route, type Router } from './router.ts'
 import { ShardClient } from './shard-client.ts'
-import { shardOf } from './shard-hash.ts'
+import { hashOf, shardOf } from './shard-hash.ts'
 import type { StoragePressure } from './storage-pressure.ts'
 import { partitionOf, type Topic, topicIdOf } from './topics/topic.ts'
 
@@ -51,6 +52,8 @@ import { partitionOf, type Topic, topicIdOf } from './topics/topic.ts'
 const CLAIM_TRIES_MAX = 5
 /** How long a connection's messages may keep the next connection of its session waiting. */
 const SETTLE_MS = 5_000
+/** A broker remembers so many exactly-once messages that its live subscribers have had. */
+const DELIVERED_MAX = 16_384
 
 const NO_QUEUES: readonly never[] = []
 
@@ -83,6 +86,7 @@ export class Messaging {
   readonly #leaving = new Map<string, AttachedSession>()
   /** Shard epochs at whose owner this broker's sessions are known. */
   readonly #epochs = new Map<number, number>()
+  readonly #delivered = new Set<string>()
   /** Runs in order once this broker may acknowledge again. */
   #withheld: (() => void)[] = []
   #context: SessionContext | undefined
@@ -193,7 +197,7 @@ export class Messaging {
         if (pressure.isFull && this.#refuse(message, route, receipt)) return false
       }
     }
-    deliverLive(message, route.targets)
+    this.#deliverOnce(message, route)
     const alone = peers.length + groups.length === 0 && !kept
     if (alone && !message.retain) {
       if (message.qos === 0 || this.#options.mayAcknowledge()) return true
@@ -207,6 +211,17 @@ export class Messaging {
     const awaitsRoom = delayMs > 0 && source !== undefined && this.#options.pressure.isFull
     this.#forwarder.forward(message, route, { receipt: gated, retainedShard, source, awaitsRoom })
     return false
+  }
+
+  /** A publisher repeats an exactly-once message on its next connection, and a broker does on its next link. */
+  #deliverOnce(message: Message, { targets }: Route): void {
+    if (message.qos === 2 && message.token !== '' && targets.length > 0) {
+      // Copies for other tenants have the same token.
+      const key = `${message.token} ${hashOf(message.address)}`
+      if (this.#delivered.has(key)) return
+      forgetOldest(this.#delivered.add(key), DELIVERED_MAX)
+    }
+    deliverLive(message, targets)
   }
 
   /** There is no room. False: whoever published it has to wait. */
@@ -573,7 +588,7 @@ export class Messaging {
   receive(item: PublishItem, reply: (reply: PublishReply) => void): void {
     // A message that is kept must not keep the whole frame that it came in.
     const message = item.destinations.length > 0 ? ownCopy(item.message) : item.message
-    if (item.live) deliverLive(message, this.#router.route(message.address).targets)
+    if (item.live) this.#deliverOnce(message, this.#router.route(message.address))
     let remaining = 1
     const refused: number[] = []
     const full: number[] = []

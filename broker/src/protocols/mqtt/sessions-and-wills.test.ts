@@ -339,6 +339,22 @@ describe('a lasting session that publishes with QoS 2', () => {
     expect(watch.publishes).toEqual([])
   })
 
+  test.each([0, 1])(
+    'reaches live subscribers once when it repeats a message at broker %i [MQTT-4.3.3-10]',
+    async (broker) => {
+      const name = nextName()
+      const readers = [await connected(), await connected({}, {}, 1)]
+      for (const reader of readers) await reader.subscribe(name, 2)
+      for (const dup of [false, true]) {
+        const client = await lasting(name, dup ? broker : 0)
+        client.publish(name, 'x', { ...once, dup })
+        await client.next('pubrec')
+      }
+      for (const reader of readers) await reader.ping()
+      expect(readers.map(({ publishes }) => publishes.length)).toEqual([1, 1])
+    },
+  )
+
   test('may use the packet id of a refused message on its next connection [MQTT-4.3.3-9]', async () => {
     const policy = { lengthMax: 1, overflow: 'reject' } as const
     const queues = bench.cluster.nodes.get('b0')?.queues.client
