@@ -7,7 +7,7 @@ import { BrokerError } from '../errors.ts'
 import { forgetOldest } from '../forget-oldest.ts'
 import type { Subscription } from '../message.ts'
 import { withDelivery } from '../message.ts'
-import type { Clock } from '../ports/clock.ts'
+import type { Clock, Timer } from '../ports/clock.ts'
 import type { Delivery, SessionAddress } from '../ports/connections.ts'
 import type { ShardClient } from '../shard-client.ts'
 import type { Enqueued } from '../shard-requests.ts'
@@ -38,6 +38,7 @@ interface Said {
 /** Completed exactly-once messages that are known when a group sends them again. */
 const COMPLETED_MAX = 2_048
 const RETRY_MS = 1_000
+const EXPIRY_LOOK_MS = 1_000
 /** The owner gives a leaving member's messages to others, so it is told however long it takes to find one. */
 const LEAVE_WAIT_MS = 24 * 3_600_000
 
@@ -46,11 +47,12 @@ export class GroupMemberships {
   readonly #groups = new Map<string, Subscription>()
   #said = new Map<string, Said>()
   /** Exactly-once messages that went through the inbox, by token, then by their offset there: their groups. */
-  readonly #enqueued = new Map<string, string>()
+  readonly #enqueued = new Map<string, { group: string; expiresAtMs: number }>()
   readonly #inInbox = new Map<number, string>()
   /** Exactly-once messages that go through no inbox, by their places: the newest receipt of those under way. */
   #begun: Map<string, GroupReceipt> | undefined
   #completed: Set<string> | undefined
+  #expiry: Timer | undefined
   #ended = false
 
   constructor(options: GroupMembershipsOptions) {
@@ -102,6 +104,7 @@ export class GroupMemberships {
   /** The connection has ended. */
   end(): void {
     this.#ended = true
+    this.#expiry?.cancel()
     this.#flush()
     for (const group of this.#groups.keys()) {
       this.#background(this.#leave(group, !this.#options.durable, LEAVE_WAIT_MS))
@@ -122,7 +125,7 @@ export class GroupMemberships {
   pushed(deliveries: readonly Delivery[]): void {
     if (this.#enqueued.size === 0) return
     for (const { offset, message } of deliveries) {
-      const group = this.#enqueued.get(message.token)
+      const group = this.#enqueued.get(message.token)?.group
       if (group === undefined) continue
       this.#enqueued.delete(message.token)
       this.#inInbox.set(offset, group)
@@ -174,7 +177,9 @@ export class GroupMemberships {
     if (receipt === undefined) return
     // The inbox takes a token once, and may have the message by another subscription too.
     const token = message.token && `${message.token}@${this.#shardOf(group)}/${receipt.id}`
-    if (token !== '') this.#enqueued.set(token, group)
+    const { expiresAtMs } = message
+    if (token !== '') this.#enqueued.set(token, { group, expiresAtMs })
+    if (expiresAtMs !== 0) this.#watchExpiry()
     const identifiers = identifier === 0 ? [] : [identifier]
     const entry = { message: { ...withDelivery(message, 2, retain), token }, identifiers }
     this.#options.enqueue([entry]).then(
@@ -185,6 +190,21 @@ export class GroupMemberships {
         this.#options.clock.after(RETRY_MS, () => this.push([delivery]))
       },
     )
+  }
+
+  /** The inbox drops an expired message without a word, so no acknowledgement gives its credit back. */
+  #watchExpiry(): void {
+    const { clock } = this.#options
+    this.#expiry ??= clock.after(EXPIRY_LOOK_MS, () => {
+      this.#expiry = undefined
+      for (const [token, { group, expiresAtMs }] of this.#enqueued) {
+        if (expiresAtMs > clock.wallMs()) this.#watchExpiry()
+        else if (expiresAtMs !== 0) {
+          this.#enqueued.delete(token)
+          this.#say(group, undefined, 1)
+        }
+      }
+    })
   }
 
   #say(group: string, receipt: GroupReceipt | undefined, credit: number): void {

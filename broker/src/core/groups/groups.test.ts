@@ -509,3 +509,20 @@ test.each(['t/#', '$share/other/t/#'])(
     expect(client.inbox).toHaveLength(24)
   },
 )
+
+test('a durable member is served on when exactly-once messages have expired in its inbox', async () => {
+  const cluster = await clusterOf('a')
+  const options = { durable: true, acknowledges: false, subscription: { qos: 2 } } as const
+  const { client, session } = await member(cluster, 'a', 'm', options)
+  await session.subscribe([wanting('own')])
+  const messaging = cluster.nodes.get('a')?.messaging
+  const expiresAtMs = cluster.clock.wallMs() + 1_000
+  for (let at = 0; at < 5; at++) await messaging?.publishAndWait(messageTo('own', 'x'))
+  for (let at = 0; at < 5; at++) {
+    await messaging?.publishAndWait(messageTo('t/a', 'x', { qos: 2, token: `e${at}`, expiresAtMs }))
+  }
+  await cluster.clock.advance(2_000)
+  for (const offset of client.offsets) session.acknowledge(offset)
+  await publish(cluster, 'a', 1, 2)
+  expect(client.inbox.slice(5)).toEqual(['0'])
+})
