@@ -79,8 +79,8 @@ export class Outbound {
   /** By packet id. */
   #flights: OffsetRing | undefined
   #live = new LiveFlights()
-  /** Messages of the inbox whose packet ids live messages have, by packet id: they follow. */
-  #blocked: Map<number, Delivery> | undefined
+  /** Messages of the inbox wait here while live messages have their packet ids, or their places in the window. */
+  #blocked: Fifo<Delivery> | undefined
   /** By the packet ids of live messages: whom to tell that the client has it. */
   #done: Map<number, () => void> | undefined
   readonly #waiting = new Fifo<Waiting>()
@@ -209,23 +209,36 @@ export class Outbound {
       if (delivery.released) {
         flights.set(packetId, flightOf(delivery.offset, InboxState.released))
         this.#acknowledge(PacketType.pubrel, packetId, ReasonCode.success)
-        continue
-      }
-      if (this.#live.get(packetId) !== FlightState.free) {
-        this.#blocked ??= new Map()
-        this.#blocked.set(packetId, delivery)
-        continue
-      }
-      const { message, identifiers } = delivery
-      const { qos, retain } = message
-      const how = { qos, retain, identifiers, packetId, duplicate: delivery.redelivered }
-      const state = qos === 2 ? InboxState.publishedExactlyOnce : InboxState.published
-      flights.set(packetId, flightOf(delivery.offset, state))
-      if (this.#isForbidden(delivery)) {
-        this.#drop()
-        this.#finish(packetId)
-      } else if (!this.#write(message, how)) this.#finish(packetId)
+      } else if (this.#blocked?.first !== undefined || this.#isBlocked(delivery)) {
+        this.#blocked ??= new Fifo()
+        this.#blocked.push(delivery)
+      } else this.#launchStored(delivery)
     }
+  }
+
+  /** The owner of the session keeps the window, but knows nothing of live messages. [MQTT-3.3.4-9] */
+  #isBlocked({ offset }: Delivery): boolean {
+    if (this.#live.size === 0) return false
+    return this.inFlight >= this.#window || this.#live.get(packetIdOf(offset)) !== FlightState.free
+  }
+
+  #launchBlocked(): void {
+    while (this.#blocked?.first !== undefined && !this.#isBlocked(this.#blocked.first)) {
+      this.#launchStored(this.#blocked.shift() as Delivery)
+    }
+  }
+
+  #launchStored(delivery: Delivery): void {
+    const { message, identifiers, offset } = delivery
+    const { qos, retain } = message
+    const packetId = packetIdOf(offset)
+    const how = { qos, retain, identifiers, packetId, duplicate: delivery.redelivered }
+    const state = qos === 2 ? InboxState.publishedExactlyOnce : InboxState.published
+    this.#flights?.set(packetId, flightOf(offset, state))
+    if (this.#isForbidden(delivery)) {
+      this.#drop()
+      this.#finish(packetId)
+    } else if (!this.#write(message, how)) this.#finish(packetId)
   }
 
   /** An inbox fills while its client is away, whatever becomes of the client's rights. */
@@ -256,7 +269,14 @@ export class Outbound {
     const expected = type === PacketType.puback ? InboxState.published : InboxState.released
     if (state !== expected) throw wrongAnswer(type, packetId)
     this.#services.totals.acknowledged++
+    this.#makeRoom(packetId)
+  }
+
+  /** A place of the inbox goes to a live message first, and the other way round, so neither starves. */
+  #makeRoom(packetId: number): void {
     this.#finish(packetId)
+    this.#launchWaiting()
+    this.#launchBlocked()
   }
 
   #liveAcknowledged(
@@ -278,11 +298,7 @@ export class Outbound {
     this.#services.totals.acknowledged++
     this.#live.remove(packetId)
     this.#completed(packetId)
-    const blocked = this.#blocked?.get(packetId)
-    if (blocked !== undefined) {
-      this.#blocked?.delete(packetId)
-      this.push([blocked])
-    }
+    this.#launchBlocked()
     if (this.#waiting.length > 0) this.#launchWaiting()
   }
 
@@ -304,7 +320,7 @@ export class Outbound {
       return
     }
     if (reasonCode >= ReasonCode.unspecifiedError) {
-      this.#finish(packetId)
+      this.#makeRoom(packetId)
       return
     }
     if (state === InboxState.releasing) return
@@ -336,7 +352,7 @@ export class Outbound {
 
   /** A large window of large messages would be more than a socket should have before it. */
   get #mayLaunch(): boolean {
-    return this.#live.size < this.#window && !this.#isFull
+    return this.inFlight < this.#window && !this.#isFull
   }
 
   /** Asked for every message: no limit is below what is usual, so the limits are seldom looked up. */

@@ -373,3 +373,23 @@ describe('a lasting session that publishes with QoS 2', () => {
     expect(String((await reader.next('publish')).payload)).toBe('new')
   })
 })
+
+test.each(['aaabbb', 'bbbaaa'])(
+  'the inbox and a shared subscription have one receive maximum together: %s [MQTT-3.3.4-9]',
+  async (order) => {
+    const reader = await connected({ sessionExpiryInterval: 9, receiveMaximum: 2 })
+    await reader.subscribe(`${order}/a`, 1)
+    await reader.subscribe(`$share/g/${order}/b`, 1)
+    const writer = await connected()
+    for (const level of order) {
+      writer.publish(`${order}/${level}`, 'x', { qos: 1, messageId: 1 })
+      await writer.next('puback')
+    }
+    for (let left = order.length; left > 0; left--) {
+      await reader.ping()
+      expect(reader.publishes.length).toBeLessThanOrEqual(2)
+      const { messageId = 0 } = await reader.next('publish')
+      reader.send({ cmd: 'puback', messageId })
+    }
+  },
+)
