@@ -14,13 +14,13 @@ async function opened(storage = createMemoryStorage(), epoch = 1) {
   await writer.open()
   writer.sweeper.start()
   const lost: string[] = []
-  const pushed: number[] = []
+  const pushed: (number | 'release')[] = []
   const inbox = new SessionQueue({
     session: 's',
     writer,
     storage,
     clock,
-    push: (all) => pushed.push(...all.filter((one) => !one.released).map((one) => one.offset)),
+    push: (all) => pushed.push(...all.map((one) => (one.released ? 'release' : one.offset))),
     losses: {
       filling: () => undefined,
       messagesMax: () => Number.POSITIVE_INFINITY,
@@ -109,7 +109,7 @@ test.each(['before', 'after'])(
     if (when === 'after') await inbox.release([0, 1])
     inbox.start()
     await settle()
-    expect(pushed).toEqual([])
+    expect(pushed.splice(0)).toEqual(['release', 'release'])
     inbox.acknowledge([0, 1])
     await settle()
     expect(pushed).toEqual([2, 3])
@@ -125,4 +125,16 @@ test('Inbox does not send what was acknowledged between the attach and the start
   inbox.start()
   await settle()
   expect(pushed).toEqual([2, 3])
+})
+
+test('Inbox#start tells of no release that the next owner would not find', async () => {
+  const { inbox, writer, pushed } = await opened()
+  void inbox.append(messageTo('m', 'x', { qos: 2 }), [])
+  await settle()
+  inbox.attach(2)
+  void inbox.release([0])
+  inbox.start()
+  expect(pushed).toEqual([])
+  await writer.drained()
+  expect(pushed).toEqual(['release'])
 })

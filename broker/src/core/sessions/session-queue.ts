@@ -230,10 +230,18 @@ export class SessionQueue {
 
   /** The connection has been told about the session and takes messages from now on. */
   start(): void {
-    this.#ready = true
-    const owed = [...this.#released].map((offset) => releaseOf(offset))
-    if (owed.length > 0) this.#options.push(owed)
-    this.#pump()
+    const released = this.released()
+    const generation = this.#generation
+    const begin = (outcome: CommitOutcome): void => {
+      if (outcome === 'lost' || generation !== this.#generation) return
+      this.#ready = true
+      const owed = released.filter((offset) => this.#released.has(offset)).map(releaseOf)
+      if (owed.length > 0) this.#options.push(owed)
+      this.#pump()
+    }
+    // A release may be staged only, and a client that is told of it would take the message again from the next owner.
+    if (released.length > 0) this.#options.writer.onCommit(begin)
+    else begin('committed')
   }
 
   detach(): void {
