@@ -38,6 +38,9 @@ describe('Bans', () => {
     ['2001:db8::/32', '10.1.2.3', false],
     ['nonsense', '10.1.2.3', false],
     ['10.0.0.0/99', '10.1.2.3', false],
+    ['10.0.0.1/', '192.0.2.1', false],
+    ['0.0.0.0/0', '192.0.2.1', true],
+    ['fe80:0000:0000:0000:0000:0000:192.168.100.200%eth0', 'fe80::c0a8:64c8', true],
     ['unix', 'unix', true],
   ])('address %s bans %s: %s', (who, address, expected) => {
     const { ban, isBanned } = setUp()

@@ -75,13 +75,14 @@ function keyOf(kind: string, who: string): string {
 /** List for one address or for a network; empty when it is neither. */
 function listOf(who: string): BlockList {
   const list = new BlockList()
-  const [address = '', prefix] = who.split('/')
+  // `isIP` takes every address with a zone, but a list does not, and it compares no zones.
+  const [address = '', prefix] = who.replace(/%[^/]*/, '').split('/')
   const family = isIP(address)
   if (family === 0) return list
   const type = family === 4 ? 'ipv4' : 'ipv6'
   const bits = Number(prefix)
   if (prefix === undefined) list.addAddress(address, type)
-  else if (Number.isInteger(bits) && bits >= 0 && bits <= (family === 4 ? 32 : 128)) {
+  else if (/^\d+$/.test(prefix) && bits <= (family === 4 ? 32 : 128)) {
     list.addSubnet(address, bits, type)
   }
   return list
