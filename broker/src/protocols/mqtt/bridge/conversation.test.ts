@@ -67,6 +67,23 @@ async function remoteOf(
   return remote
 }
 
+test.each(['in', 'formerIn'])(
+  'Bridge fails alone when a filter of %s fits no packet',
+  async (list) => {
+    const unhandled = vi.fn()
+    process.on('unhandledRejection', unhandled)
+    onTestFinished(() => void process.off('unhandledRejection', unhandled))
+    start((server.address() as AddressInfo).port, { in: [], [list]: [rule('é'.repeat(40_000))] })
+    const [socket] = await once(server, 'connection')
+    const remote = new RawClient(socket as Socket)
+    remote.version = 5
+    await remote.next('connect')
+    remote.send({ cmd: 'connack', sessionPresent: true, reasonCode: 0 })
+    await expect.poll(() => bridge.status.lastError).toContain('65535')
+    expect(unhandled).not.toHaveBeenCalled()
+  },
+)
+
 test('Bridge pings as often as the other side demands', async () => {
   const remote = await remoteOf({ keepAliveSeconds: 60 }, { serverKeepAlive: 4 })
   await bench.advance(4_000)

@@ -298,12 +298,11 @@ export class Conversation implements PacketSink {
   async #unsubscribe(): Promise<void> {
     const filters = this.#definition.formerIn.map(({ filter }) => filter)
     if (filters.length === 0) return
-    const answer = this.#answer<void>((take) => {
-      this.#unsuback = take
-    })
     const packetId = UNSUBSCRIBE_ID
     this.#connection.send({ kind: 'unsubscribe', packetId, filters, properties: {} })
-    await answer
+    await this.#answer<void>((take) => {
+      this.#unsuback = take
+    })
   }
 
   async #subscribe(again?: readonly BridgeRule[]): Promise<readonly string[]> {
@@ -320,10 +319,10 @@ export class Conversation implements PacketSink {
     const listen = (take: (packet: SubackPacket) => void): void => {
       this.#suback = take
     }
-    // A later answer may lie unread for as long as there is no room here.
-    const answer = again === undefined ? this.#answer(listen) : new Promise<SubackPacket>(listen)
     const packetId = SUBSCRIBE_ID
     this.#connection.send({ kind: 'subscribe', packetId, subscriptions, properties: {} })
+    // A later answer may lie unread for as long as there is no room here.
+    const answer = again === undefined ? this.#answer(listen) : new Promise<SubackPacket>(listen)
     const { reasonCodes } = await answer
     const isRefused = (code: number): boolean => code >= ReasonCode.unspecifiedError
     if (protocol === 5 && reasonCodes.length !== rules.length) throw new Error('a bad SUBACK')
