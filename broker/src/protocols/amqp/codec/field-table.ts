@@ -6,7 +6,7 @@ import { AmqpError } from './amqp-error.ts'
 
 /** Tables and arrays within each other: a frame of nothing else must not exhaust the stack. */
 const DEPTH_MAX = 100
-const SHORT_BYTES_MAX = 255
+export const SHORT_BYTES_MAX = 255
 const INT64_MIN = -(2n ** 63n)
 const LONG = 'l'.charCodeAt(0)
 

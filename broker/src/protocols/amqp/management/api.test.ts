@@ -428,6 +428,20 @@ test.each([
   expect(answered.body).toMatchObject({ reason: expect.stringContaining(reason) })
 })
 
+test('a name or key that AMQP cannot carry is refused, and not cut to another one', async () => {
+  const name = 'n'.repeat(255)
+  const body = { routing_key: `${name}x`, properties: {}, payload: '', payload_encoding: 'string' }
+  const durable = { body: { durable: true } }
+  expect((await bench.ask('PUT', `/queues/shop/${name}`, durable)).status).toBe(201)
+  const answers = [
+    await bench.ask('PUT', `/queues/shop/${name}x`, durable),
+    await bench.ask('POST', `/bindings/shop/e/amq.topic/q/${name}`, { body }),
+    await bench.ask('POST', '/exchanges/shop/amq.default/publish', { body }),
+  ]
+  await bench.ask('DELETE', `/queues/shop/${name}`)
+  expect(answers.map(({ status }) => status)).toEqual([400, 400, 400])
+})
+
 test('a published message is no larger than over AMQP', async () => {
   const publish = (bytes: number) => {
     const body = { ...message, payload: 'x'.repeat(bytes) }

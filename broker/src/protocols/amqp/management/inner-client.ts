@@ -3,6 +3,7 @@
  */
 import { AmqpError } from '../codec/amqp-error.ts'
 import { writeContent } from '../codec/content.ts'
+import { SHORT_BYTES_MAX } from '../codec/field-table.ts'
 import { FrameReader, type FrameView } from '../codec/frame-reader.ts'
 import { decodeMethod, encodeMethod } from '../codec/methods.ts'
 import { decodeProperties, encodeProperties } from '../codec/properties.ts'
@@ -81,7 +82,7 @@ export class InnerClient {
       slice: (bytes: Buffer, start: number, end: number) =>
         void frames.push(bytes.subarray(start, end)),
     }
-    const method = encodeMethod(CHANNEL, { name: 'basic.publish', ...publish })
+    const method = encodeWhole({ name: 'basic.publish', ...publish })
     const content = { method, properties: encodeProperties(properties), body }
     writeContent(target, content, { channel: CHANNEL, frameBytesMax: FRAME_BYTES_MAX })
     this.#push(Buffer.concat(frames))
@@ -98,7 +99,7 @@ export class InnerClient {
   }
 
   #send<N extends MethodName>(method: MethodOf<N>): void {
-    this.#push(encodeMethod(CHANNEL, method))
+    this.#push(encodeWhole(method))
   }
 
   #push(frames: Buffer): void {
@@ -138,6 +139,15 @@ export class InnerClient {
       })
     }
   }
+}
+
+/** The codec would cut a long name or key, which could then mean another queue. */
+function encodeWhole<N extends MethodName>(method: MethodOf<N>): Buffer {
+  for (const [field, value] of Object.entries(method)) {
+    if (typeof value !== 'string' || Buffer.byteLength(value) <= SHORT_BYTES_MAX) continue
+    throw new AmqpError('PRECONDITION_FAILED', `${field} is longer than ${SHORT_BYTES_MAX} bytes`)
+  }
+  return encodeMethod(CHANNEL, method)
 }
 
 function checked(answer: Answer): Answer {
