@@ -163,7 +163,11 @@ function refusalOfDialects(dialects: unknown): string | undefined {
   const isTexts = (value: unknown): boolean =>
     isRecord(value) && Object.values(value).every((text) => typeof text === 'string')
   const isGood = isRecord(dialects) && Object.values(dialects).every(isTexts)
-  return isGood ? undefined : 'dialects of a queue are texts by dialect and name'
+  if (!isGood) return 'dialects of a queue are texts by dialect and name'
+  // Every broker parses this text as soon as it hears of the queue.
+  const stream = (dialects as QueueValue['dialects'])['policy']?.['stream']
+  if (stream === undefined || isRecord(parseJson(stream))) return undefined
+  return 'stream of a queue is an object in JSON'
 }
 
 /** A stored value with everything that it leaves out. Of what cannot be read the defaults hold. */

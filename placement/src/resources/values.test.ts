@@ -44,6 +44,10 @@ describe('refusalOfValue', () => {
     expect(refusalOfValue(kind, name, value)).toBeUndefined()
   })
 
+  it.each(['10.0.0.7', '0.0.0.0/0', '2001:db8::/64', 'unix'])('takes a ban of %s', (who) => {
+    expect(refusalOfValue('ban', 'b', { kind: 'address', who })).toBeUndefined()
+  })
+
   it.each([
     ['topic', { partitons: 3 }, 'no field partitons; it has partitions'],
     ['topic', { partitions: 0 }, 'partitions of a topic is a whole number from 1'],
@@ -75,6 +79,14 @@ describe('refusalOfValue', () => {
     ['permission', { user: 'u', action: 'all', pattern: 'g', on: 'x' }, 'is one of address'],
     ['client-quota', { producerByteRate: 0 }, 'is a number above 0'],
     ['ban', { kind: 'client' }, 'needs the field who'],
+    ['ban', { kind: 'address', who: '10.0.0.1/' }, 'is no address'],
+    ['ban', { kind: 'address', who: '10.0.0.0/33' }, 'is no address'],
+    ['ban', { kind: 'address', who: '10.0.0.*' }, 'is no address'],
+    ['topic-permission', { exchanges: { x: { write: 'a' } } }, '{write, read}'],
+    ['topic-permission', { exchanges: { x: null } }, '{write, read}'],
+    ['queue', { dialects: { policy: { stream: 'yes' } } }, 'stream of a queue'],
+    ['bridge', { url: 'mqtt://h', out: [{ filter: '\ud800', qos: 1, prefix: '' }] }, 'out of a'],
+    ['tenant-export', { filter: '#', to: '\ud800' }, 'to of a tenant-export'],
     ['user', { toString: 1 }, 'no field toString'],
     ['setting', 0, 'whole number'],
   ] as [ResourceKind, unknown, string][])('%s %j is refused', (kind, value, said) => {

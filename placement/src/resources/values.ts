@@ -2,6 +2,7 @@
  * Rules for the value of each kind of resource. Checked before a change is proposed, never when it is applied: all
  * members must apply a command alike, whatever version of this table they have.
  */
+import { isIP } from 'node:net'
 import {
   GROUP_CONFIG_NAMES,
   PERMISSION_ACTIONS,
@@ -39,6 +40,14 @@ const version: Field = {
   check: (value) => Number.isSafeInteger(value) && Number(value) >= 0,
 }
 const object: Field = { is: 'an object', check: isObject }
+const topicPatterns: Field = {
+  is: 'an object of {write, read}, which are texts',
+  check: (value) =>
+    isObject(value) &&
+    Object.values(value).every(
+      (each) => isObject(each) && text.check(each['write']) && text.check(each['read']),
+    ),
+}
 /** The least value of each limit of a tenant. */
 const LIMITS = new Map([
   ['max-connections', 0],
@@ -116,7 +125,10 @@ const FIELDS: Readonly<
     isDeleted: flag,
   },
   // Messages of its tenant that match the filter are also published in the tenant `to`.
-  'tenant-export': { filter: required(exportedFilter), to: required(text) },
+  'tenant-export': {
+    filter: required(exportedFilter),
+    to: required({ is: 'a name', check: isWellFormed }),
+  },
   // Permissions in one tenant, named as the user. Regular expressions of the names of queues and exchanges.
   'tenant-permission': {
     configure: required(text),
@@ -131,7 +143,7 @@ const FIELDS: Readonly<
   'federation-upstream': { definition: required(object) },
   'federation-upstream-set': { definition: required({ is: 'a list', check: Array.isArray }) },
   // Rights of a user in one tenant: regular expressions of routing keys by the names of exchanges.
-  'topic-permission': { exchanges: required(object) },
+  'topic-permission': { exchanges: required(topicPatterns) },
   // Named by its id; see token-calls.ts, which alone reads and writes them.
   'join-token': { role: required(text), nodeId: text, digest: required(text), untilMs: version },
   user: { tenant: text, tags: texts, credentials: object, disabled: flag, isLocal: flag },
@@ -226,7 +238,22 @@ export function refusalOfValue(
   for (const [key, field] of Object.entries(fields)) {
     if (field.required && !Object.hasOwn(value, key)) return `a ${kind} needs the field ${key}`
   }
-  return undefined
+  const isAddressBan = kind === 'ban' && value['kind'] === 'address'
+  return isAddressBan ? refusalOfAddress(String(value['who'])) : undefined
+}
+
+/** A mistyped address would ban nobody, and the operator would not know. */
+function refusalOfAddress(who: string): string | undefined {
+  const [, address = '', bits = '0'] = /^([^/]+)(?:\/(\d+))?$/.exec(who) ?? []
+  const family = isIP(address)
+  if (who === 'unix' || (family !== 0 && Number(bits) <= (family === 4 ? 32 : 128)))
+    return undefined
+  return `${who} is no address such as 10.0.0.7, 10.0.0.0/8 or 2001:db8::/32`
+}
+
+/** JSON can spell half of a surrogate pair, but storage refuses a key that has one. */
+function isWellFormed(value: unknown): value is string {
+  return typeof value === 'string' && !/\p{Surrogate}/u.test(value)
 }
 
 function isBridgeUrl(value: unknown): boolean {
@@ -237,10 +264,10 @@ function isBridgeRule(value: unknown): boolean {
   if (!isObject(value)) return false
   const { filter, qos, prefix, ...more } = value
   return (
-    typeof filter === 'string' &&
+    isWellFormed(filter) &&
     filter !== '' &&
     [0, 1, 2].includes(qos as number) &&
-    typeof prefix === 'string' &&
+    isWellFormed(prefix) &&
     !/[+#]|^\$/.test(prefix) &&
     Object.keys(more).length === 0
   )
