@@ -83,6 +83,7 @@ export interface SessionContext {
 }
 
 const NO_SUBSCRIPTIONS: readonly LiveSubscription[] = []
+const BROKEN: DetachOptions = { publishWill: true, expirySeconds: undefined }
 
 /** Wills and expiries hang on it, so the owner is told however long it takes to find one. */
 const DETACH_WAIT_MS = 24 * 3_600_000
@@ -375,6 +376,10 @@ export class AttachedSession implements Subscriber {
     if (this.#ending !== undefined) void this.#leave(this.#ending)
     if (this.#closed) return
     this.#end()
+    // The owner may die before it has stored the end, and the next one would take the client for connected for ever.
+    if (this.durable || this.will !== undefined) {
+      void this.#context.leave(this, () => this.#leave(BROKEN))
+    }
     this.#events.evicted()
   }
 

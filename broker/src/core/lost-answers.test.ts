@@ -156,6 +156,25 @@ describe('a connection', () => {
     },
   )
 
+  test.each([0, 60])(
+    'that is evicted by an owner that cannot store it ends at the next one; expiry: %i',
+    async (expirySeconds) => {
+      const watcher = await subscriber(b, 't', { session: 'watcher' })
+      const { client } = await connect(a, { will, expirySeconds })
+      const owner = b.hosted.get(0)
+      owner?.writer.pause(() => undefined)
+      // The next connection dies with the owner, so nobody asks again.
+      const next = { session: 's', cleanStart: false, expirySeconds, window: 9, will: undefined }
+      owner?.sessions.attach({ ...next, node: 'b', nodeEpoch: b.nodeEpoch }).catch(() => undefined)
+      await settle()
+      await cluster.own(0, 'b')
+      await cluster.clock.advance(3_000)
+      expect([client.evictions, watcher.client.inbox.slice(0, 1)]).toEqual([1, ['gone']])
+      await cluster.clock.advance(60_000)
+      expect(b.hosted.get(0)?.sessions.size).toBe(1)
+    },
+  )
+
   test('that failed does not detach the next one', async () => {
     const heal = await loseAnswer(() => connect(a))
     await cluster.clock.advance(2 * SHARD_WAIT_MS)
