@@ -198,6 +198,10 @@ export class AttachedSession implements Subscriber {
     if (own.length > 0) await this.#context.subscribeLive(own)
   }
 
+  get isClosed(): boolean {
+    return this.#closed
+  }
+
   get will(): Will | undefined {
     return this.#request.will
   }

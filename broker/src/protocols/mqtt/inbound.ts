@@ -281,7 +281,8 @@ export class Inbound implements PublishConfirm {
   /** No PUBREL follows a refusal, and a note that stayed would make the next message under its id a repetition. */
   refuse(owed: Owed): void {
     const answer = (): void => owed.answer(ReasonCode.quotaExceeded)
-    if (owed.type === PacketType.pubrec && this.#session.durable) {
+    // A client that has gone hears no refusal, and repeats a message that inboxes may have.
+    if (owed.type === PacketType.pubrec && this.#session.durable && !this.#session.isClosed) {
       const forgotten = this.#session.noteIncoming(owed.packetId, undefined)
       forgotten.then(answer, (error) => this.#from.failed(error))
     } else answer()

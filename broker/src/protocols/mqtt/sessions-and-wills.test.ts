@@ -1,6 +1,8 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { AttachedSession } from '../../core/attached-session.ts'
 import { BrokerError } from '../../core/errors.ts'
+import type { Message, PublishConfirm } from '../../core/message.ts'
+import { Messaging } from '../../core/messaging.ts'
 import { SessionQueue } from '../../core/sessions/session-queue.ts'
 import { MqttBench } from '../../testing/mqtt-bench.ts'
 import { eventually } from '../../testing/virtual-clock.ts'
@@ -354,6 +356,31 @@ describe('a lasting session that publishes with QoS 2', () => {
       expect(readers.map(({ publishes }) => publishes.length)).toEqual([1, 1])
     },
   )
+
+  test('repeats a message without a second copy when its refusal came after the end of the connection', async () => {
+    const reader = await lasting(nextName())
+    await reader.subscribe('unheard', 2)
+    const first = await lasting('unheard')
+    const { publish } = Messaging.prototype
+    let held: PublishConfirm | undefined
+    // The inbox takes the message, and the answer of a full queue is still on its way.
+    function hold(this: Messaging, message: Message, receipt: PublishConfirm | undefined) {
+      held = receipt
+      held?.source?.began()
+      return publish.call(this, message, undefined)
+    }
+    vi.spyOn(Messaging.prototype, 'publish').mockImplementationOnce(hold)
+    first.publish('unheard', 'x', once)
+    await reader.next('publish')
+    const connecting = lasting('unheard')
+    await first.closed()
+    held?.settle('refused')
+    held?.source?.ended()
+    const second = await connecting
+    second.publish('unheard', 'x', { ...once, dup: true })
+    second.publish('unheard', 'next', { qos: 2, messageId: 2 })
+    expect(String((await reader.next('publish')).payload)).toBe('next')
+  })
 
   test('may use the packet id of a refused message on its next connection [MQTT-4.3.3-9]', async () => {
     const policy = { lengthMax: 1, overflow: 'reject' } as const
