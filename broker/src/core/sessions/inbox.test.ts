@@ -138,3 +138,16 @@ test('Inbox#start tells of no release that the next owner would not find', async
   await writer.drained()
   expect(pushed).toEqual(['release'])
 })
+
+test('Inbox#start does not wait for the writes of others, for which storage may have no room', async () => {
+  const { inbox, writer, pushed } = await opened()
+  for (const qos of [2, 1] as const) void inbox.append(messageTo('m', 'x', { qos }), [])
+  await settle()
+  await inbox.release([0])
+  inbox.attach(2)
+  writer.pause(() => undefined)
+  writer.probe()
+  inbox.start()
+  await settle()
+  expect(pushed).toEqual(['release', 1])
+})

@@ -68,6 +68,8 @@ export class SessionQueue {
   #acknowledged = 0
   readonly #done = new Set<number>()
   readonly #released = new Set<number>()
+  /** So many calls of `release` wait for their commits. */
+  #releasing = 0
   /** Expired before any connection was sent them, and not told of yet; they are done when they are. */
   readonly #expired = new Set<number>()
   readonly #tellingOf = new Set<number>()
@@ -240,7 +242,7 @@ export class SessionQueue {
       this.#pump()
     }
     // A release may be staged only, and a client that is told of it would take the message again from the next owner.
-    if (released.length > 0) this.#options.writer.onCommit(begin)
+    if (this.#releasing > 0) this.#options.writer.onCommit(begin)
     else begin('committed')
   }
 
@@ -285,7 +287,13 @@ export class SessionQueue {
       changed = true
     }
     if (changed) this.#writeCursor()
-    return new Promise((resolve) => this.#options.writer.onCommit(resolve))
+    this.#releasing++
+    return new Promise((resolve) =>
+      this.#options.writer.onCommit((outcome) => {
+        if (outcome === 'committed') this.#releasing--
+        resolve(outcome)
+      }),
+    )
   }
 
   /** Stages the removal of everything. */
