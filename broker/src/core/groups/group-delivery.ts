@@ -21,3 +21,10 @@ export interface GroupDelivery {
   /** Undefined: nothing is to be said of it. */
   readonly receipt: GroupReceipt | undefined
 }
+
+/** The token of a message that a group hands to an inbox begins so. */
+export const GROUP_TOKEN = 'group:'
+
+export function isOfGroup({ token }: Message): boolean {
+  return token.startsWith(GROUP_TOKEN)
+}

@@ -11,7 +11,7 @@ import type { Clock, Timer } from '../ports/clock.ts'
 import type { Delivery, SessionAddress } from '../ports/connections.ts'
 import type { ShardClient } from '../shard-client.ts'
 import type { Enqueued } from '../shard-requests.ts'
-import type { GroupDelivery, GroupReceipt } from './group-delivery.ts'
+import { GROUP_TOKEN, type GroupDelivery, type GroupReceipt } from './group-delivery.ts'
 import { shardOfGroup } from './shared-filter.ts'
 
 export interface GroupMembershipsOptions {
@@ -176,7 +176,8 @@ export class GroupMemberships {
     const { group, message, retain, identifier, receipt } = delivery
     if (receipt === undefined) return
     // The inbox takes a token once, and may have the message by another subscription too.
-    const token = message.token && `${message.token}@${this.#shardOf(group)}/${receipt.id}`
+    const token =
+      message.token && `${GROUP_TOKEN}${message.token}@${this.#shardOf(group)}/${receipt.id}`
     const { expiresAtMs } = message
     if (token !== '') this.#enqueued.set(token, { group, expiresAtMs })
     if (expiresAtMs !== 0) this.#watchExpiry()

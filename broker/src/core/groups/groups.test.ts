@@ -526,3 +526,17 @@ test('a durable member is served on when exactly-once messages have expired in i
   await publish(cluster, 'a', 1, 2)
   expect(client.inbox.slice(5)).toEqual(['0'])
 })
+
+test('exactly-once messages wait in their group while the inbox of their member is full', async () => {
+  const cluster = await clusterOf('a', 'b')
+  cluster.losses = { ...cluster.losses, messagesMax: () => 2 }
+  const options = { durable: true, acknowledges: false, subscription: { qos: 2 } } as const
+  const { client, session } = await member(cluster, 'a', 'm', options)
+  await publish(cluster, 'b', 12, 2)
+  expect(client.inbox).toHaveLength(2)
+  for (let round = 0; round < 12; round++) {
+    for (const offset of client.offsets) session.acknowledge(offset)
+    await cluster.clock.advance(1_000)
+  }
+  expect([client.inbox.length, new Set(client.inbox).size]).toEqual([12, 12])
+})

@@ -10,8 +10,10 @@
 
 import type { StorageAdapter } from '@robust/storage-adapters'
 import { decodeRecordBatch } from '@robust/storage-adapters'
+import { BrokerError } from '../errors.ts'
 import { Fifo } from '../fifo.ts'
 import { forgetOldest } from '../forget-oldest.ts'
+import { isOfGroup } from '../groups/group-delivery.ts'
 import {
   CURSOR_FLUSH_MS,
   INBOX_CACHED_BYTES,
@@ -158,13 +160,19 @@ export class SessionQueue {
     return [...this.#released]
   }
 
-  /** Resolves when they are stored. A message that comes when there is no room is owed a dead letter. */
+  /**
+   * Resolves when they are stored. A message that comes when there is no room is owed a dead letter. For that of a group it
+   * throws REFUSED instead, since the group keeps it.
+   */
   append(message: Message, identifiers: readonly number[]): Promise<void> | undefined {
     const { writer, losses, session } = this.#options
     if (message.token !== '' && this.#tokens.has(message.token)) return undefined
     const depth = this.depth + this.#staged
     const most = losses.messagesMax(!this.#isAttached)
-    if (depth >= most) return losses.lost(message, { reason: 'inbox-full', session })
+    if (depth >= most) {
+      if (!isOfGroup(message)) return losses.lost(message, { reason: 'inbox-full', session })
+      throw new BrokerError('REFUSED', 'the inbox is full')
+    }
     if (depth + 1 === Math.ceil(most * FILLING)) losses.filling(session, depth + 1)
     if (message.token !== '') this.#remember(message.token)
     this.#staged++
