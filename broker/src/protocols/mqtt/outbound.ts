@@ -135,10 +135,12 @@ export class Outbound {
     // A full window that moves is a client that keeps up.
     const hasMoved = this.#finished !== this.#finishedBefore
     this.#finishedBefore = this.#finished
+    const isInboxHeld =
+      (this.#flights?.size ?? 0) >= this.#window || this.#blocked?.first !== undefined
     const isBehind =
       outbox.pendingBytes > PENDING_BYTES_USUAL ||
       this.#waiting.length > 0 ||
-      ((this.#flights?.size ?? 0) >= this.#window && !hasMoved)
+      (isInboxHeld && !hasMoved)
     if (!isBehind) {
       this.#behindSinceMs = -1
       if (!this.isSlow) return undefined

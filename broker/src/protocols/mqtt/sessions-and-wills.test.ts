@@ -420,3 +420,17 @@ test.each(['aaabbb', 'bbbaaa'])(
     }
   },
 )
+
+test('a client is slow when its inbox waits behind a message of a shared subscription', async () => {
+  bench.set('mqtt.slow-after-ms', 5_000)
+  const snail = await connected({ receiveMaximum: 1, sessionExpiryInterval: 9 })
+  await snail.subscribe('$share/g/slug/shared', 1)
+  await snail.subscribe('slug/own', 1)
+  const writer = await connected()
+  for (const topic of ['slug/shared', 'slug/own']) {
+    writer.publish(topic, 'x', { qos: 1, messageId: 1 })
+    await writer.next('puback')
+  }
+  await bench.advance(8_000)
+  expect(bench.log.at(-1)?.fields.errId).toBe('MQTT_SLOW_CLIENT')
+})
