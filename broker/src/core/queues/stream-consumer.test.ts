@@ -209,3 +209,26 @@ test('a drain waits for a stream that has no owner for long', async () => {
   expect(await drained).toEqual({ ready: 0 })
   expect(gotBy(probe)).toEqual(['0 one'])
 })
+
+test('a read that a drain has given up fails late, and no message is passed over', async () => {
+  let fail: (error: Error) => void = () => undefined
+  const probe = await read(a, { credit: 0 })
+  const reads = vi.spyOn(StreamReader.prototype, 'read')
+  reads.mockReturnValueOnce(
+    new Promise((_, reject) => {
+      fail = reject
+    }),
+  )
+  probe.consumer.addCredit(1)
+  reads.mockRestore()
+  await probe.consumer.drain()
+  probe.consumer.addCredit(1)
+  fail(new BrokerError('UNAVAILABLE', 'the owner of before is gone'))
+  await settle()
+  await cluster.clock.advance(2_000)
+  await Promise.all(['one', 'two', 'three'].map((text) => publish(a, text)))
+  await settle()
+  probe.consumer.addCredit(10)
+  await settle()
+  expect(gotBy(probe)).toEqual(['0 one', '1 two', '2 three'])
+})

@@ -144,7 +144,7 @@ export class StreamConsumer implements QueueConsumer {
     this.#reading = reading
     this.#read(reading).then(
       () => this.#run(),
-      (error: unknown) => this.#failed(error),
+      (error: unknown) => this.#failed(error, reading),
     )
   }
 
@@ -183,9 +183,10 @@ export class StreamConsumer implements QueueConsumer {
   }
 
   /** The shard moves, or the topic is gone, of which the queue hears as well. */
-  #failed(error: unknown): void {
+  #failed(error: unknown, reading: AbortController): void {
+    // Another read may have taken its place, and a third beside that one would replace its records.
+    if (reading.signal.aborted) return
     this.#reading = undefined
-    if (this.#isClosed) return
     if (!(error instanceof BrokerError)) throw error
     this.#retry = this.#options.clock.after(SHARD_RETRY_MS_MAX, () => {
       this.#retry = undefined
