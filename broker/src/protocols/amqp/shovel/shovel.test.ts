@@ -193,3 +193,28 @@ test('Shovel pauses for no longer than its reconnect-delay', async () => {
   for (let second = 0; second < 60; second++) await clock.advance(1_000)
   expect(shovel.status.reconnects).toBeGreaterThanOrEqual(30)
 })
+
+test.each([3, 'queue-length'])(
+  'Shovel with delete-after %s goes on counting on its next connection',
+  async (end) => {
+    const declared = { queue: 'q', messageCount: 3, consumerCount: 0 }
+    const answer = { name: 'queue.declare-ok' as const, ...declared }
+    const { to, from, clock, links, onDone } = await started(
+      { ...QUEUES, 'delete-after': end },
+      { ...ANSWERS, 'queue.declare': answer },
+    )
+    for (const tag of [1, 2, 3]) from.deliver(tag)
+    to.confirm(1)
+    // The source has not noticed the end of the first connection, which still holds the other two.
+    answer.messageCount = 0
+    to.say({ name: 'basic.nack', deliveryTag: 2, multiple: false, requeue: false })
+    await settle()
+    await clock.advance(500)
+    expect(onDone).not.toHaveBeenCalled()
+    for (const tag of [1, 2, 3]) links[3]?.deliver(tag)
+    expect(links[2]?.all('basic.publish')).toHaveLength(2)
+    links[2]?.confirm(2)
+    await settle()
+    expect(onDone).toHaveBeenCalledOnce()
+  },
+)

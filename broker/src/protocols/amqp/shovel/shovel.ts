@@ -63,6 +63,8 @@ export class Shovel implements Task<ShovelDefinition> {
   #run: Run | undefined
   #moved = 0
   #looped = 0
+  /** The sum of moved and looped messages at which `delete-after` ends it. */
+  #goal = 0
   #isDone = false
 
   constructor(definition: ShovelDefinition, options: ShovelOptions) {
@@ -97,6 +99,7 @@ export class Shovel implements Task<ShovelDefinition> {
     const run = new Run(this.definition, this.#options, {
       moved: () => this.#moved++,
       looped: () => this.#looped++,
+      left: (ready) => this.#left(ready),
     })
     this.#run = run
     try {
@@ -111,11 +114,21 @@ export class Shovel implements Task<ShovelDefinition> {
       run.close()
     }
   }
+
+  #left(ready: number): number {
+    const { deleteAfter = Number.POSITIVE_INFINITY } = this.definition
+    const gone = this.#moved + this.#looped
+    // The source does not count the messages that a broken connection still holds.
+    this.#goal = deleteAfter === 'queue-length' ? Math.max(this.#goal, gone + ready) : deleteAfter
+    return Math.max(0, this.#goal - gone)
+  }
 }
 
 interface Counting {
   moved(): void
   looped(): void
+  /** Says how many messages are still to be taken from a source that has so many ready. */
+  left(ready: number): number
 }
 
 /** Both sides, from the first connection to the end of either. */
@@ -158,7 +171,7 @@ class Run {
 
   /** Rejects with an Error when a side cannot be reached, or refuses. */
   async begin(): Promise<void> {
-    const { source, destination, prefetch, deleteAfter, federated } = this.#definition
+    const { source, destination, prefetch, federated } = this.#definition
     this.#destination = await this.#open(destination, {
       delivered: () => undefined,
       confirmed: (method) => this.#confirmed(method),
@@ -178,8 +191,7 @@ class Run {
     if (isWithin && feedsItself(this.#definition))
       throw new Error('source and destination are the same queue')
     const from = await openSource(this.#source.channel, this.#definition, this.#options.services)
-    if (deleteAfter !== undefined)
-      this.#left = deleteAfter === 'queue-length' ? from.messages : deleteAfter
+    this.#left = this.#counting.left(from.messages)
     if (this.#left === 0) {
       this.#over()
       return
