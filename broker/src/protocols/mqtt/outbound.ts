@@ -240,7 +240,7 @@ export class Outbound {
     if (this.#isForbidden(delivery)) {
       this.#drop()
       this.#finish(packetId)
-    } else if (!this.#write(message, how)) this.#finish(packetId)
+    } else if (!this.#write(message, how) || qos === 0) this.#finish(packetId)
   }
 
   /** An inbox fills while its client is away, whatever becomes of the client's rights. */

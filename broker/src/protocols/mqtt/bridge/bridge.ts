@@ -37,6 +37,7 @@ export class Bridge {
   readonly #kept: KeptConnection
   #conversation: Conversation | undefined
   #isPrepared = false
+  #hasStaleIds = false
   /** New filters whose retained messages are not all in the session yet. */
   readonly #uncopied = new Set<string>()
   /** The bit is no part of the standard: some brokers refuse it as an unknown version. */
@@ -102,6 +103,7 @@ export class Bridge {
     if (this.#kept.isStopped) return ''
     const conversation = new Conversation(this.definition, this.#options, this.#counts)
     conversation.onRefusal = (reason) => this.#kept.failed(reason)
+    conversation.hasStaleIds = this.#hasStaleIds
     this.#conversation = conversation
     try {
       const refused = await conversation.begin(this.#hasBridgeBit)
@@ -112,6 +114,7 @@ export class Bridge {
       return await conversation.ended
     } finally {
       if (conversation.isVersionRefused) this.#hasBridgeBit = false
+      this.#hasStaleIds = conversation.hasStaleIds
       this.#conversation = undefined
       await conversation.end()
     }

@@ -81,14 +81,19 @@ export class BridgeConnection {
     })
   }
 
+  /** A side that is not being read does not count as silent. */
+  get silentMs(): number {
+    const isHeld = this.#reader.paused || this.#isResting
+    return isHeld ? 0 : this.#options.clock.nowMs() - this.#heardAtMs
+  }
+
   /** Pings twice as often as was promised; nothing heard for one and a half of it is an end. */
   keepAlive(seconds: number): void {
     const { clock } = this.#options
     const periodMs = seconds * 1_000
     if (periodMs === 0) return
     this.#pings = clock.after(periodMs / 2, () => {
-      const isHeld = this.#reader.paused || this.#isResting
-      if (!isHeld && clock.nowMs() - this.#heardAtMs > periodMs * 1.5) {
+      if (this.silentMs > periodMs * 1.5) {
         this.close('the other side is silent')
         return
       }

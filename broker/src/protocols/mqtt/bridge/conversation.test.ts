@@ -240,3 +240,52 @@ test.each([1, 2] as const)(
     expect(bridge.status.refused).toBe(0)
   },
 )
+
+test('Bridge waits for no acknowledgement from a side that takes QoS 0 only', async () => {
+  const remote = await remoteOf({ out: [rule('out/#')] }, { maximumQoS: 0, receiveMaximum: 2 })
+  for (const messageId of [1, 2, 3]) client.publish('out/a', 'x', { qos: 1, messageId })
+  await expect.poll(() => remote.publishes.map(({ qos }) => qos)).toEqual([0, 0, 0])
+})
+
+/** Answers the next CONNECT. */
+async function accepted(sessionPresent: boolean): Promise<RawClient> {
+  const [socket] = await once(server, 'connection')
+  const remote = new RawClient(socket as Socket)
+  remote.version = 5
+  await remote.next('connect')
+  remote.send({ cmd: 'connack', sessionPresent, reasonCode: 0 })
+  return remote
+}
+
+test('Bridge waits for a SUBACK behind a backlog for as long as bytes come', async () => {
+  start((server.address() as AddressInfo).port, {})
+  const remote = await accepted(true)
+  await remote.next('subscribe')
+  for (const messageId of [1, 2, 3, 4]) {
+    await bench.advance(4_000)
+    expect(bridge.status.lastError).toBe('')
+    remote.publish('in/a', 'x', { qos: 1, messageId })
+    await remote.next('puback')
+  }
+  await bench.advance(11_000)
+  await expect.poll(() => bridge.status.lastError).toBe('the other side does not answer')
+})
+
+test('Bridge forgets the packet ids of a lost session, also if the connection that heard of it fails', async () => {
+  const publish = vi.spyOn(node.messaging, 'publish')
+  const first = await remoteOf({})
+  first.publish('in/a', 'old', { qos: 2, messageId: 1 })
+  await first.next('pubrec')
+  first.send({ cmd: 'disconnect', reasonCode: 0x8b })
+  await expect.poll(() => bridge.status.state).toBe('waiting')
+  vi.spyOn(node.messaging, 'attach').mockRejectedValueOnce(new Error('no owner'))
+  await Promise.all([accepted(false), bench.advance(250)])
+  await expect.poll(() => bridge.status.lastError).toBe('no owner')
+  const [third] = await Promise.all([accepted(true), bench.advance(500)])
+  await third.next('subscribe')
+  third.publish('in/a', 'new', { qos: 2, messageId: 1 })
+  await third.next('pubrec')
+  // Sessions and queues drop a message whose token they know.
+  const taken = publish.mock.calls.filter(([{ address }]) => address === 'site/in/a')
+  expect(new Set(taken.map(([{ token }]) => token)).size).toBe(2)
+})

@@ -92,6 +92,8 @@ export class Conversation implements PacketSink {
   #flow: Flow | undefined
   #again: Timer | undefined
   isVersionRefused = false
+  /** The other side has lost its session, which it says only once, and ours may still have packet ids of that one. */
+  hasStaleIds = false
   onRefusal: (reason: string) => void = () => undefined
   /** The present rules first, then the former ones. */
   readonly #rules: Readonly<Record<'in' | 'out', readonly BridgeRule[]>>
@@ -220,9 +222,14 @@ export class Conversation implements PacketSink {
 
   async #answer<T>(listen: (take: (packet: T) => void) => void): Promise<T> {
     const connection = this.#connection
-    const timer = this.#services.clock.after(ANSWER_MS, () =>
-      connection.close('the other side does not answer'),
-    )
+    const { clock } = this.#services
+    // The answer comes behind the messages that have waited there, which may take long on a slow line.
+    const check = (): void => {
+      const leftMs = ANSWER_MS - connection.silentMs
+      if (leftMs > 0) timer = clock.after(leftMs, check)
+      else connection.close('the other side does not answer')
+    }
+    let timer = clock.after(ANSWER_MS, check)
     try {
       return await new Promise<T>((resolve, reject) => {
         listen(resolve)
@@ -236,6 +243,7 @@ export class Conversation implements PacketSink {
   async #attach(connack: ConnackPacket): Promise<Flow> {
     const { messaging, clock, policy, nextToken, replies } = this.#services
     const { properties, sessionPresent } = connack
+    this.hasStaleIds ||= !sessionPresent
     const connection = this.#connection
     const window = windowOf(this.#definition, connack)
     const packetBytesMax = properties.maximumPacketSize ?? Number.MAX_SAFE_INTEGER
@@ -258,11 +266,12 @@ export class Conversation implements PacketSink {
       evicted: () => connection.close('another broker has the bridge'),
     })
     outbound.attach(session)
-    const isFresh = !sessionPresent
+    const isFresh = this.hasStaleIds
     if (isFresh) {
       for (const packetId of session.incoming.keys()) {
         await session.noteIncoming(packetId, undefined)
       }
+      this.hasStaleIds = false
     }
     const rewriter = { topic: (topic: string) => (prefixOf(this.#rules.in, topic) ?? '') + topic }
     const inbound = new Inbound({
