@@ -156,9 +156,13 @@ describe('the wire between brokers', () => {
     "a client's time of %d, which has no place there, comes as the nearest one",
     (ms, atMs, endMs) => {
       const timed = { ...message, timestampMs: ms, expiresAtMs: ms }
-      const request = { kind: 'schedule', schedule: { message: timed, dueAtMs: ms } } as const
+      const stamp = { origin: 7, number: 8 }
+      const request = {
+        kind: 'schedule',
+        schedule: { message: timed, dueAtMs: ms, stamp },
+      } as const
       expect(fromWireRequest(wired(broker.ShardRequest, toWireRequest(3, request)))).toMatchObject({
-        schedule: { message: { timestampMs: atMs, expiresAtMs: endMs }, dueAtMs: atMs },
+        schedule: { message: { timestampMs: atMs, expiresAtMs: endMs }, dueAtMs: atMs, stamp },
       })
     },
   )

@@ -156,8 +156,8 @@ function toWireKind(request: ShardRequest): WireRequest {
       return { $case: 'retained', value: { shards: [...shards], filter, after } }
     }
     case 'schedule': {
-      const { message, dueAtMs } = request.schedule
-      const value = { message: toWireMessage(message), dueAtMs: wholeMs(dueAtMs) }
+      const { message, dueAtMs, stamp } = request.schedule
+      const value = { message: toWireMessage(message), dueAtMs: wholeMs(dueAtMs), stamp }
       return { $case: 'schedule', value }
     }
     case 'join':
@@ -231,8 +231,8 @@ export function fromWireRequest(wire: broker.ShardRequest): ShardRequest | undef
     case 'retained':
       return { kind: 'retained', ...kind.value }
     case 'schedule': {
-      const { message, dueAtMs } = kind.value
-      return { kind: 'schedule', schedule: { message: fromWireMessage(message), dueAtMs } }
+      const { message, dueAtMs, stamp } = kind.value
+      return { kind: 'schedule', schedule: { message: fromWireMessage(message), dueAtMs, stamp } }
     }
     case 'groupJoin':
       return { kind: 'join', member: fromWireJoin(kind.value) }

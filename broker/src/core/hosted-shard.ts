@@ -263,13 +263,7 @@ async function dispatch(
       await sessions.enqueue(request.to, request.messages)
       return { status: 'ok' }
     case 'schedule':
-      return {
-        status: 'ok',
-        scheduled: await target.schedule.schedule(
-          request.schedule.message,
-          request.schedule.dueAtMs,
-        ),
-      }
+      return { status: 'ok', scheduled: await target.schedule.schedule(request.schedule) }
     case 'unschedule':
       return {
         status: 'ok',

@@ -55,6 +55,9 @@ const SETTLE_MS = 5_000
 /** A broker remembers so many exactly-once messages that its live subscribers have had. */
 const DELIVERED_MAX = 16_384
 
+/** Scheduled messages are numbered under a name that no queue has. */
+const SCHEDULED = ''
+
 const NO_QUEUES: readonly never[] = []
 
 export { filterMatches }
@@ -488,7 +491,7 @@ export class Messaging {
   /** Publishes the message at a time; wall clock, ms. Resolves when that is sure to happen. */
   async schedule(message: Message, dueAtMs: number): Promise<string> {
     const shard = shardOf('schedule', message.address, this.#options.directory.shardCount)
-    const schedule = { message, dueAtMs }
+    const schedule = { message, dueAtMs, stamp: this.#options.stamps.next(SCHEDULED) }
     const { scheduled = '' } = await this.#client.call(shard, { kind: 'schedule', schedule })
     return scheduled
   }

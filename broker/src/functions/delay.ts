@@ -13,6 +13,7 @@ import {
 import { REPLY_BYTES } from '../core/limits.ts'
 import { HEADER, headerOf, withHeaders } from '../core/queues/headers.ts'
 import type { Delayed } from '../core/queues/queue-requests.ts'
+import type { Stamp } from '../core/queues/stamps.ts'
 import type { ShardWriter } from '../core/shard-writer.ts'
 import { SortedList } from '../core/sorted-list.ts'
 import { rangeOf } from '../core/stored.ts'
@@ -82,12 +83,13 @@ export class Delay {
     return this.#window.size
   }
 
-  /** Stages it. Returns what it can be cancelled by. */
-  add(record: NewRecord, wantedAtMs: number): string {
+  /** Stages it. Returns what it can be cancelled by. It replaces one of the same time and stamp, though `count` grows. */
+  add(record: NewRecord, wantedAtMs: number, stamp?: Stamp): string {
     // Clients choose the time. One of more digits than a key has would sort before earlier ones, and hold them up.
     const dueAtMs = Math.min(wantedAtMs, Number.MAX_SAFE_INTEGER)
     const { writer, prefix } = this.#options
-    const suffix = `${padded(Math.max(0, Math.round(dueAtMs)))}/${padded(writer.epoch)}${padded(this.#sequence++)}`
+    const { origin, number } = stamp ?? { origin: writer.epoch, number: this.#sequence++ }
+    const suffix = `${padded(Math.max(0, Math.round(dueAtMs)))}/${padded(origin)}${padded(number)}`
     const key = `${prefix}${suffix}`
     const batch = encodeRecordBatch([record], { baseOffset: 0, leaderEpoch: 0 })
     writer.put(key, batch)

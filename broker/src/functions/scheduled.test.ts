@@ -69,3 +69,25 @@ describe('messages that are published at a time', () => {
     expect(rounds).toEqual({ 10: [10], 14: [11, 12, 13, 14], 18: [15, 16, 17], 23: [23] })
   })
 })
+
+test.each(['a', 'b'])(
+  'a message whose answer is lost waits once at the owner %s, and can be cancelled',
+  async (next) => {
+    const cluster = new CoreCluster(createMemoryStorage(), 1)
+    const owner = cluster.join('a')
+    const { messaging } = cluster.join('b')
+    await cluster.ownAll(() => 'a')
+    const client = await subscriberAt(cluster, 'b')
+    const dueAtMs = cluster.clock.wallMs() + 5_000
+    const [recalled] = ['recalled', 'twin', 'twin'].map((text) =>
+      messaging.schedule(messageTo('t/a', text), dueAtMs),
+    )
+    await cluster.cut('a', 'b')
+    if (next !== owner.name) await cluster.handOver(0, next)
+    await cluster.cut('a', 'b', false)
+    await cluster.clock.advance(1_000)
+    expect(await messaging.unschedule('t/a', (await recalled) ?? '')).toBe(true)
+    await cluster.clock.advance(5_000)
+    expect(client.live).toEqual(['twin', 'twin'])
+  },
+)

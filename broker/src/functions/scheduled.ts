@@ -9,7 +9,7 @@ import type { Clock } from '../core/ports/clock.ts'
 import { HEADER, withHeaders } from '../core/queues/headers.ts'
 import type { Delayed } from '../core/queues/queue-requests.ts'
 import { fromRecord, toRecord } from '../core/record.ts'
-import type { HostedSchedule } from '../core/schedule.ts'
+import type { HostedSchedule, ScheduleRequest } from '../core/schedule.ts'
 import { requireCommitted, type ShardWriter } from '../core/shard-writer.ts'
 import { Delay } from './delay.ts'
 
@@ -53,8 +53,8 @@ export class Scheduled implements HostedSchedule {
     this.#due()
   }
 
-  async schedule(message: Message, dueAtMs: number): Promise<string> {
-    const handle = this.#delay.add(recordOf(message), dueAtMs)
+  async schedule({ message, dueAtMs, stamp }: ScheduleRequest): Promise<string> {
+    const handle = this.#delay.add(recordOf(message), dueAtMs, stamp)
     this.#arm()
     await this.#committed()
     return handle

@@ -567,6 +567,7 @@ export interface Schedule {
     | undefined;
   /** wall clock */
   dueAtMs: number;
+  stamp: Stamp | undefined;
 }
 
 /** A connected session is a member of a group from now on. */
@@ -5342,7 +5343,7 @@ export const SessionAcknowledge: MessageFns<SessionAcknowledge> = {
 };
 
 function createBaseSchedule(): Schedule {
-  return { message: undefined, dueAtMs: 0 };
+  return { message: undefined, dueAtMs: 0, stamp: undefined };
 }
 
 export const Schedule: MessageFns<Schedule> = {
@@ -5352,6 +5353,9 @@ export const Schedule: MessageFns<Schedule> = {
     }
     if (message.dueAtMs !== 0) {
       writer.uint32(16).uint64(message.dueAtMs);
+    }
+    if (message.stamp !== undefined) {
+      Stamp.encode(message.stamp, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -5385,6 +5389,14 @@ export const Schedule: MessageFns<Schedule> = {
             message.dueAtMs = longToNumber(reader.uint64());
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stamp = Stamp.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5406,6 +5418,7 @@ export const Schedule: MessageFns<Schedule> = {
       ? Message.fromPartial(object.message)
       : undefined;
     message.dueAtMs = object.dueAtMs ?? 0;
+    message.stamp = (object.stamp !== undefined && object.stamp !== null) ? Stamp.fromPartial(object.stamp) : undefined;
     return message;
   },
 };
