@@ -496,6 +496,22 @@ export class Messaging {
     return scheduled
   }
 
+  /** Schedules a client's message. Full storage refuses it, or lets it wait, as `publish` does. */
+  async publishAt(message: Message, dueAtMs: number, receipt: PublishConfirm): Promise<void> {
+    const { pressure } = this.#options
+    if ((message.qos === 0 || receipt.refusable === true) && pressure.refuses()) {
+      receipt.settle('refused')
+      return
+    }
+    if (pressure.isFull) {
+      const { source } = receipt
+      await pressure.room()
+      if (source?.isDropped === true) return
+    }
+    await this.schedule(message, dueAtMs)
+    receipt.settle('accepted')
+  }
+
   /** By what `schedule` has answered. False: there is none at the address, or its time has come. */
   async unschedule(address: string, handle: string): Promise<boolean> {
     const shard = shardOf('schedule', address, this.#options.directory.shardCount)

@@ -34,6 +34,7 @@ export class StoragePressure {
   readonly #onFull: (() => void)[] = []
   #state: PressureState = 'calm'
   #timer: Timer | undefined
+  #room: Promise<void> | undefined
   /** Messages and batches that were turned away for lack of room. */
   refusals = 0
 
@@ -81,6 +82,18 @@ export class StoragePressure {
    */
   get isExhausted(): boolean {
     return this.level >= EXHAUSTED_FROM
+  }
+
+  /** Resolves when full storage has room again, for its callers in their order. */
+  room(): Promise<void> {
+    this.#room ??= this.#awaitRoom()
+    return this.#room
+  }
+
+  async #awaitRoom(): Promise<void> {
+    do await new Promise<void>((resolve) => this.#options.clock.after(LOOK_MS, resolve))
+    while (this.isFull)
+    this.#room = undefined
   }
 
   /** Runs `act` when storage has become full, and from time to time while it is. */

@@ -189,7 +189,7 @@ export class Inbound implements PublishConfirm {
     const message = this.#messageOf(view, context)
     this.#services.tracing?.active?.received(message, address, context.publisher)
     if (view.qos === 0) {
-      if (delayMs > 0) this.#schedule(message, delayMs).catch(() => undefined)
+      if (delayMs > 0) this.#schedule(message, delayMs, this).catch(() => undefined)
       else if (isOrdinary) messaging.publish(message, this)
       else this.#send(message, this)
       return
@@ -452,15 +452,13 @@ export class Inbound implements PublishConfirm {
 
   #route(message: Message, owed: Owed): void {
     if (owed.delayMs > 0) {
-      const settle = (): void => owed.settle('accepted')
-      this.#schedule(message, owed.delayMs).then(settle, (error) => this.#from.failed(error))
+      this.#schedule(message, owed.delayMs, owed).catch((error) => this.#from.failed(error))
     } else if (this.#send(message, owed)) owed.settle('accepted')
   }
 
-  /** Resolves when the message is sure to be published at its time. */
-  #schedule(message: Message, delayMs: number): Promise<unknown> {
+  #schedule(message: Message, delayMs: number, receipt: PublishConfirm): Promise<void> {
     const { messaging, clock } = this.#services
-    return messaging.schedule(ownCopy(message), clock.wallMs() + delayMs)
+    return messaging.publishAt(ownCopy(message), clock.wallMs() + delayMs, receipt)
   }
 
   #aliased(view: PublishView): string {
