@@ -96,12 +96,15 @@ export class TransactionParticipant {
 
   /** Stages it: these are committed without a transaction, and none that ends later may bring older ones back. */
   overtakeOffsets(group: string, offsets: readonly CommittedOffset[]): void {
+    const found: Pending[] = []
     for (const [prefix, keys] of this.#open.get(group) ?? []) {
       for (const offset of offsets) {
         const key = pendingKey(prefix, offset)
-        if (keys.delete(key)) this.#options.writer.delete(key)
+        if (keys.delete(key)) found.push({ key, offset })
       }
     }
+    for (const { key } of found) this.#options.writer.delete(key)
+    if (found.length > 0) this.#noteEnding(group, found)
   }
 
   /** Stages it: the group is gone, and no transaction commits anything of it any more. */
@@ -139,9 +142,13 @@ export class TransactionParticipant {
         }
       })
     }
+    this.#noteEnding(group, found)
+  }
+
+  #noteEnding(group: string, found: readonly Pending[]): void {
     const ending = { group, found }
     this.#ending.add(ending)
-    writer.onCommit(() => {
+    this.#options.writer.onCommit(() => {
       this.#ending.delete(ending)
       this.#revisions.set(group, this.revisionOf(group) + 1)
     })

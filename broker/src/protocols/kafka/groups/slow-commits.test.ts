@@ -167,6 +167,19 @@ test.each([0, 1, 2])('and one that comes %i commits after it began to end', asyn
   expect(await stable()).toEqual([2, -1])
 })
 
+test('the offset before a committed transaction is not stable while a later one overtakes it', async () => {
+  await commit(0, 1)
+  const end = await inTransaction(4)
+  slowCommits('answer')
+  writer.send(END_TXN, 3, end)
+  await settle()
+  await commit(0, 5)
+  await bench.logs.clock.advance(SLOW_MS)
+  expect(await stable()).toEqual(['unstable', -1])
+  await bench.logs.clock.advance(SLOW_MS)
+  expect(await stable()).toEqual([5, -1])
+})
+
 test('an offset that is on its way to storage does not expire with the one before it', async () => {
   bench.offsetsRetentionMs = 1_000
   await commit(0, 1)
