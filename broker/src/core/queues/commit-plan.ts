@@ -5,7 +5,7 @@
 import { decodeRecordBatch, encodeRecordBatch, type NewRecord } from '@robust/storage-adapters'
 import type { Routing } from '../exchanges/exchanges.ts'
 import { decodeJson, encodeJson } from '../stored.ts'
-import { recordBytes } from './headers.ts'
+import { HEADER, recordBytes, textHeader } from './headers.ts'
 import type { Settlement } from './queue-requests.ts'
 import type { Stamped } from './stamps.ts'
 
@@ -49,11 +49,23 @@ interface StoredPlan {
 const PLAN_BYTES_MAX = 36 * 1024 * 1024
 /** The most that a message or a settlement costs beside its own bytes. */
 const OVERHEAD_BYTES = 200
+const ID_OVERHEAD_BYTES = 100
+const IDS = [HEADER.messageId, HEADER.deduplicationId, HEADER.group]
 
 /** Whether the plan can be stored. Queues that get the same messages, as those of a fanout exchange do, count once. */
 export function fits(plan: CommitPlan): boolean {
   const distinct = plan.sends.filter((send, at) => !isRepeated(send, plan.sends[at - 1]))
   return bytesOf({ ...plan, sends: distinct }) <= PLAN_BYTES_MAX
+}
+
+/** A queue that deduplicates stores the ids of the messages once more, in the same commit. */
+export function fitsWithIds({ records }: Send): boolean {
+  let bytes = 0
+  for (const record of records) {
+    const ids = JSON.stringify(IDS.map((name) => textHeader(record, name)))
+    bytes += OVERHEAD_BYTES + recordBytes(record) + ID_OVERHEAD_BYTES + Buffer.byteLength(ids)
+  }
+  return bytes <= (PLAN_BYTES_MAX / 3) * 4
 }
 
 function isRepeated({ records }: Send, before: Send | undefined): boolean {

@@ -5,7 +5,7 @@ import type { Routing } from '../exchanges/exchanges.ts'
 import { type Message, MOVE_TOKEN, withAddress } from '../message.ts'
 import { toRecord } from '../record.ts'
 import type { Router } from '../router.ts'
-import { type CommitPlan, encodePlan, fits } from './commit-plan.ts'
+import { type CommitPlan, encodePlan, fits, fitsWithIds } from './commit-plan.ts'
 import type { CommitRequest, CommitResult, Committing } from './committing.ts'
 import { HEADER, textHeader, withHeader, withHeaders } from './headers.ts'
 import { isLimited, tellsOfOverflow } from './queue-policy.ts'
@@ -36,7 +36,10 @@ export class CommittingClient implements Committing {
     const { ask, newId, table } = this.#options
     const id = newId()
     const plan = this.#planOf(id, request)
-    if (!fits(plan)) return 'too-large'
+    const deduplicated = plan.sends.filter(
+      ({ queue }) => (table.definitionOf(queue)?.policy.deduplicationMs ?? 0) > 0,
+    )
+    if (!fits(plan) || !deduplicated.every(fitsWithIds)) return 'too-large'
     // A queue that was deleted meanwhile wants nothing any more, and cannot see to the others.
     const queues = [...plan.sends, ...plan.settlements]
       .map(({ queue }) => queue)

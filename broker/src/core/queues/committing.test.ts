@@ -541,3 +541,18 @@ test.each(['a commit', 'an acknowledgement'])(
     expect(await drain(a, one)).toEqual([])
   },
 )
+
+test('a transaction is too large if a queue could not store it with the ids that it remembers', async () => {
+  const policy = { deduplicationMs: 60_000, deduplicationBy: 'content' } as const
+  await a.queues.client.create('once', { policy })
+  const routing = a.exchanges.route({ exchange: '', routingKeys: ['once'], headers: () => ({}) })
+  // JSON takes six bytes for each of these.
+  const named = neutral([['message-id', Buffer.alloc(1_000, 1)]])
+  const messages = Array.from({ length: 10_000 }, (_, at) => ({
+    message: messageTo('', `${at}`, named),
+    routing: routing as Routing,
+  }))
+  const outcome = a.queues.committing.commit({ messages, settled: [] }).catch(String)
+  await cluster.clock.advance(20_000)
+  expect(await outcome).toBe('too-large')
+})
