@@ -24,6 +24,7 @@ const held = fc.record({ receipt, deliveries: fc.integer({ min: 1, max: 2 ** 31 
 const request: fc.Arbitrary<ConsumeRequest> = fc.record({
   node: text,
   nodeEpoch: big,
+  queueId: big,
   settled: fc.array(
     fc.record({
       action: fc.oneof(

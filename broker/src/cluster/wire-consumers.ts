@@ -31,10 +31,11 @@ const STATUS = {
 } as const satisfies Record<ConsumerOutcome['status'], broker.QueueConsumerStatus>
 
 export function toWireConsume(request: ConsumeRequest): broker.QueueConsume {
-  const { node, nodeEpoch, settled, consumers } = request
+  const { node, nodeEpoch, queueId, settled, consumers } = request
   return {
     nodeId: node,
     nodeEpoch,
+    queueId,
     settled: settled.map(({ action, messages }) => {
       const given = toWireGiven(messages)
       const wire = toWireAction(action)
@@ -47,10 +48,11 @@ export function toWireConsume(request: ConsumeRequest): broker.QueueConsume {
 
 /** `queue`: the key of the queue that is asked. */
 export function fromWireConsume(wire: broker.QueueConsume, queue: string): ConsumeRequest {
-  const { nodeId, nodeEpoch, settled, consumers } = wire
+  const { nodeId, nodeEpoch, queueId, settled, consumers } = wire
   return {
     node: nodeId,
     nodeEpoch,
+    queueId,
     settled: settled.map(
       ({ action, messages }): SettledMessages => ({
         action: fromWireAction(action),

@@ -108,11 +108,15 @@ export class PushConsumers {
     if (store.sole?.id === id) store.noteSole(undefined)
   }
 
-  /** Rejects with BrokerError UNAVAILABLE when the shard is lost. */
+  /** Rejects with BrokerError: UNAVAILABLE when the shard is lost, NOT_FOUND. */
   async handle(request: ConsumeRequest): Promise<ConsumeReply> {
     const { queue, epoch, isMember } = this.#options
     if (!isMember(request.node, request.nodeEpoch)) {
       throw new BrokerError('UNAVAILABLE', 'the broker is no member of the cluster')
+    }
+    // Its broker forgets the consumers of a deleted queue, and would never end them here.
+    if (request.queueId !== 0 && request.queueId !== queue.id) {
+      throw new BrokerError('NOT_FOUND', 'the queue was deleted')
     }
     const settled = request.settled.length > 0 ? this.#settle(request) : undefined
     const told = request.consumers.map((state) => this.#told(request, state))

@@ -890,6 +890,8 @@ export interface QueueConsume {
   nodeEpoch: number;
   settled: QueueSettledMessages[];
   consumers: QueueConsumerState[];
+  /** A later queue of the same name is not meant. Older brokers leave it 0. */
+  queueId: number;
 }
 
 export interface QueueSettledMessages {
@@ -9002,7 +9004,7 @@ export const QueueGiven: MessageFns<QueueGiven> = {
 };
 
 function createBaseQueueConsume(): QueueConsume {
-  return { nodeId: "", nodeEpoch: 0, settled: [], consumers: [] };
+  return { nodeId: "", nodeEpoch: 0, settled: [], consumers: [], queueId: 0 };
 }
 
 export const QueueConsume: MessageFns<QueueConsume> = {
@@ -9018,6 +9020,9 @@ export const QueueConsume: MessageFns<QueueConsume> = {
     }
     for (const v of message.consumers) {
       QueueConsumerState.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.queueId !== 0) {
+      writer.uint32(40).uint64(message.queueId);
     }
     return writer;
   },
@@ -9067,6 +9072,14 @@ export const QueueConsume: MessageFns<QueueConsume> = {
             message.consumers.push(QueueConsumerState.decode(reader, reader.uint32()));
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.queueId = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -9088,6 +9101,7 @@ export const QueueConsume: MessageFns<QueueConsume> = {
     message.nodeEpoch = object.nodeEpoch ?? 0;
     message.settled = object.settled?.map((e) => QueueSettledMessages.fromPartial(e)) || [];
     message.consumers = object.consumers?.map((e) => QueueConsumerState.fromPartial(e)) || [];
+    message.queueId = object.queueId ?? 0;
     return message;
   },
 };

@@ -9,6 +9,8 @@ export interface ConsumeRequest {
   /** The broker that has the consumers' connections, and its registration. */
   readonly node: string
   readonly nodeEpoch: number
+  /** A later queue of the same name is not meant. Older brokers leave it 0. */
+  readonly queueId: number
   readonly settled: readonly SettledMessages[]
   readonly consumers: readonly ConsumerState[]
 }

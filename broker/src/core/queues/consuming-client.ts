@@ -87,7 +87,7 @@ export class ConsumingClient implements Consuming {
     const key = queueKey(tenant, name)
     const shard = shardOf('queue', key, directory.shardCount)
     const ask = async (told: Pick<ConsumeRequest, 'settled' | 'consumers'>) => {
-      const consume = { node: directory.self, nodeEpoch: nodeEpoch(), ...told }
+      const consume = { node: directory.self, nodeEpoch: nodeEpoch(), queueId: id, ...told }
       const request = { kind: 'consume', consume } as const
       const knownAt = knownAtOf(table.knownOf(key) ?? known)
       const call = { queue: key, knownAt, request }

@@ -258,3 +258,21 @@ test('a queue goes with its last consumer, which is cancelled while the stream t
   await cluster.clock.advance(60_000)
   expect(isThere(name)).toBe(false)
 })
+
+test('a consumer of a queue that has gone takes no messages of the next one of that name', async () => {
+  const name = nameAt('b')
+  await b.queues.client.create(name, { lifetime: UNUSED })
+  cluster.delaysRequests = true
+  cluster.latencyMs = (from) => (from === 'a' ? 50 : 0)
+  const late = ConsumerProbe.open(a, { queue: name, credit: 1 }).catch((error: unknown) => error)
+  await settle()
+  void b.queues.client.delete(name)
+  await settle()
+  void b.queues.client.create(name, { lifetime: UNUSED })
+  await cluster.clock.advance(1_000)
+  expect(await late).toMatchObject({ code: 'NOT_FOUND' })
+  await sendTo(b, name, '1')
+  const next = await ConsumerProbe.open(b, { queue: name, credit: 1 })
+  await cluster.clock.advance(1_000)
+  expect(next.values).toEqual(['1'])
+})
