@@ -73,6 +73,11 @@ export class PushConsumers {
     this.#options = options
   }
 
+  /** A consumer counts here also while it is being attached, which may wait for storage. */
+  get isUsed(): boolean {
+    return this.#count > 0
+  }
+
   /** Keeps the messages of the owner before for their consumers, until those come. */
   restore(): void {
     const { store, receivers } = this.#options.queue

@@ -218,9 +218,8 @@ export class QueueShard implements HostedQueues {
   }
 
   #retire(queue: Queue, { ifEmpty, ifUnused }: RetireRequest): QueueReply {
-    const { store, receivers } = queue
-    const { ready, length } = store
-    if (ifUnused && receivers.consumers.count > 0) {
+    const { ready, length } = queue.store
+    if (ifUnused && this.#consumers.get(queue)?.isUsed) {
       return { kind: 'retired', outcome: 'in-use', ready }
     }
     if (ifEmpty && length > 0) return { kind: 'retired', outcome: 'not-empty', ready }

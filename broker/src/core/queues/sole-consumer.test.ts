@@ -1,7 +1,7 @@
 // The single active consumer of a queue, and an exclusive one, keep their place when the way to the queue changes.
 
 import { createMemoryStorage } from '@robust/storage-adapters'
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { ConsumerProbe, sendTo } from '../../testing/consumer-probe.ts'
 import { CoreCluster, type CoreNode } from '../../testing/core-cluster.ts'
 import { settle } from '../../testing/virtual-clock.ts'
@@ -145,4 +145,21 @@ test('a message counts as given out after two owners have died, and its consumer
   const other = await ConsumerProbe.open(next, { queue, credit: 1 })
   await settle()
   expect(other.messages).toMatchObject([{ deliveries: 2 }])
+})
+
+test('a queue is in use while its consumer is attached again over a new stream', async () => {
+  const { storage, clock } = cluster
+  await far.queues.client.create(queue, {})
+  await ConsumerProbe.open(far, { queue, credit: 1 })
+  await cluster.cut('far', 'owner')
+  await sendTo(next, queue, '1')
+  await settle()
+  const commit = storage.commit.bind(storage)
+  vi.spyOn(storage, 'commit').mockImplementation(async (...given) => {
+    await new Promise<void>((resolve) => clock.after(10, resolve))
+    return commit(...given)
+  })
+  await cluster.cut('far', 'owner', false)
+  const reply = next.queues.client.ask(queue, { kind: 'retire', ifEmpty: false, ifUnused: true })
+  expect(await reply).toMatchObject({ outcome: 'in-use' })
 })
