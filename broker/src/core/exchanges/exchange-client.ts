@@ -138,10 +138,13 @@ export class ExchangeClient implements Exchanges {
       if (queue?.lifetime !== undefined) {
         const text = textOfBinding(known)
         await this.#options.lifetimeBindings.change(queue, (now) => {
-          const equal = now.find((each) => textOfBinding(each) === text)
-          if (equal?.sourceId === known.sourceId) return now
-          return [...now.filter((each) => each !== equal), known]
+          const equal = now.findLast((each) => textOfBinding(each) === text)
+          if (equal?.sourceId === known.sourceId && equal.destinationId === queue.id) return now
+          return [...now.filter((each) => textOfBinding(each) !== text), known]
         })
+        // The binding may have reached the next queue of that name, where it leads nowhere.
+        const { id } = this.#options.queues.get(tenant, queue.name) ?? queue
+        if (id !== queue.id) return undefined
       } else if (this.#isThere(tenant, known)) {
         await this.#options.definitions.knownEverywhere(tenant, binding)
       } else {

@@ -276,3 +276,16 @@ test('a consumer of a queue that has gone takes no messages of the next one of t
   await cluster.clock.advance(1_000)
   expect(next.values).toEqual(['1'])
 })
+
+test('a binding that is left of the queue before does not stand in for that of the next one', async () => {
+  const destination = { kind: 'queue', name: nameAt('b') } as const
+  for (let made = 0; made < 2; made++) {
+    await a.queues.client.delete(destination.name)
+    await a.queues.client.create(destination.name, { lifetime: UNUSED })
+    // This cluster keeps bindings by name, as an owner does that gets one late.
+    void a.exchanges.bind({ source: 'amq.topic', destination, routingKey: 't', arguments: {} })
+    await cluster.clock.advance(100)
+  }
+  const request = { exchange: 'amq.topic', routingKeys: ['t'], headers: () => ({}) }
+  expect(a.exchanges.route(request)?.queues).toHaveLength(1)
+})
