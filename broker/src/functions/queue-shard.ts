@@ -132,6 +132,8 @@ export class QueueShard implements HostedQueues {
   readonly #commits: Commits
   #timer: Timer | undefined
   #startedAtMs = 0
+  /** The queues that were there when this owner began. */
+  #inherited: readonly string[] = []
   #stopped = false
 
   constructor(options: QueueShardOptions) {
@@ -159,7 +161,8 @@ export class QueueShard implements HostedQueues {
     this.#startedAtMs = this.#options.clock.nowMs()
     this.#commits.start()
     this.#dropDeleted()
-    void this.#beginAll([...this.#options.queuesOf(this.#options.writer.shard)])
+    this.#inherited = [...this.#options.queuesOf(this.#options.writer.shard)]
+    void this.#beginAll([...this.#inherited])
     this.#schedule()
   }
 
@@ -225,7 +228,7 @@ export class QueueShard implements HostedQueues {
     if (ifEmpty && length > 0) return { kind: 'retired', outcome: 'not-empty', ready }
     const isEarly = this.#options.clock.nowMs() < this.#startedAtMs + CONSUMERS_KNOWN_MS
     // The broker asks again, and by then the consumers of the owner before are here.
-    if (ifUnused && isEarly && queue.isInherited) throw moved()
+    if (ifUnused && isEarly && this.#inherited.includes(queue.name)) throw moved()
     this.#retired.add(queue)
     this.#options.clock.after(RETIRED_MS, () => this.#retired.delete(queue))
     return { kind: 'retired', outcome: 'done', ready }

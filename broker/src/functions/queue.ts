@@ -89,8 +89,6 @@ export class Queue {
   readonly traffic: Traffic
   /** So many calls of `settle` have staged nothing yet, since they read messages first. */
   readings = 0
-  /** An owner before has stored something of it. */
-  isInherited = false
   readonly #options: QueueOptions
   readonly #picker: QueuePicker
   readonly #departures: Departures
@@ -145,8 +143,7 @@ export class Queue {
 
   /** Rejects with a StorageError, and may be tried again. */
   async load(): Promise<void> {
-    this.isInherited = await this.store.load()
-    if (!this.isInherited) return
+    if (!(await this.store.load())) return
     await this.store.each(this.store.keys.prepared, (key, value) =>
       this.transactions.restore(key, value),
     )

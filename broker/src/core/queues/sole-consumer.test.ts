@@ -120,7 +120,8 @@ test.each([
   'a new owner answers a deletion if unused with %s when the consumer %s',
   async (outcome, what) => {
     await far.queues.client.create(queue, {})
-    await sendTo(next, queue, '1')
+    // The owner dies before it has stored anything of the queue.
+    vi.spyOn(cluster.storage, 'commit').mockReturnValueOnce(new Promise(() => undefined))
     const { consumer } = await ConsumerProbe.open(far, { queue })
     await killOwner()
     if (what !== 'stays') consumer.close()
