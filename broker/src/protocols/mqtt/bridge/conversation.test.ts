@@ -289,3 +289,29 @@ test('Bridge forgets the packet ids of a lost session, also if the connection th
   const taken = publish.mock.calls.filter(([{ address }]) => address === 'site/in/a')
   expect(new Set(taken.map(([{ token }]) => token)).size).toBe(2)
 })
+
+test('Bridge gives up a side that answers its pings but not its SUBSCRIBE', async () => {
+  start((server.address() as AddressInfo).port, { keepAliveSeconds: 8 })
+  const remote = await accepted(true)
+  await remote.next('subscribe')
+  for (const messageId of [1, 2]) {
+    await bench.advance(4_000)
+    await remote.next('pingreq')
+    remote.send({ cmd: 'pingresp' })
+    remote.publish('in/a', 'x', { qos: 1, messageId })
+    await remote.next('puback')
+  }
+  await bench.advance(2_000)
+  await expect.poll(() => bridge.status.lastError).toBe('the other side does not answer')
+})
+
+test('Bridge asks again under a packet id that no message has [MQTT-2.2.1-3]', async () => {
+  const remote = await remoteOf({ out: [rule('out/#')] }, {}, [0x97])
+  client.publish('out/a', 'x', { qos: 1, messageId: 1 })
+  const before = await remote.next('publish')
+  await bench.advance(30_000)
+  const { messageId } = await remote.next('subscribe')
+  client.publish('out/a', 'x', { qos: 1, messageId: 2 })
+  const after = await remote.next('publish')
+  expect([before.messageId, after.messageId]).not.toContain(messageId)
+})

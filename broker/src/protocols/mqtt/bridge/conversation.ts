@@ -19,7 +19,7 @@ import { Inbound } from '../inbound.ts'
 import { RECEIVE_MAXIMUM, TOPIC_ALIAS_MAXIMUM, WINDOW_3X, WINDOW_MAX } from '../limits.ts'
 import { fitsText, PROTOCOL } from '../mapping.ts'
 import type { OtherSide, QueueReplies } from '../other-side.ts'
-import { Outbound } from '../outbound.ts'
+import { Outbound, packetIdOf } from '../outbound.ts'
 import {
   type AckType,
   type ConnackPacket,
@@ -70,6 +70,7 @@ const REMOTE_EXPIRY_SECONDS = 7 * 86_400
 const EXACTLY_ONCE_WINDOW_3X = 20
 const SUBSCRIBE_ID = 1
 const UNSUBSCRIBE_ID = 2
+const HALF_OF_IDS = 0x8000
 const LIMITS = { unsentBytesMax: 8 * 1024 * 1024, waitingBytesMax: 64 * 1024 * 1024 }
 
 interface Flow {
@@ -91,6 +92,9 @@ export class Conversation implements PacketSink {
   #unsuback: (() => void) | undefined
   #flow: Flow | undefined
   #again: Timer | undefined
+  #lastOffset = 0
+  /** The other side has answered a ping since the last request, so no backlog holds up the answer to that. */
+  #isCaughtUp = false
   isVersionRefused = false
   /** The other side has lost its session, which it says only once, and ours may still have packet ids of that one. */
   hasStaleIds = false
@@ -210,6 +214,9 @@ export class Conversation implements PacketSink {
       case 'unsuback':
         this.#unsuback?.()
         return
+      case 'pingresp':
+        this.#isCaughtUp = true
+        return
       case 'disconnect': {
         const text = packet.properties.reasonString ?? ''
         const code = packet.reasonCode.toString(16)
@@ -223,10 +230,11 @@ export class Conversation implements PacketSink {
   async #answer<T>(listen: (take: (packet: T) => void) => void): Promise<T> {
     const connection = this.#connection
     const { clock } = this.#services
+    this.#isCaughtUp = false
     // The answer comes behind the messages that have waited there, which may take long on a slow line.
     const check = (): void => {
       const leftMs = ANSWER_MS - connection.silentMs
-      if (leftMs > 0) timer = clock.after(leftMs, check)
+      if (leftMs > 0 && !this.#isCaughtUp) timer = clock.after(leftMs, check)
       else connection.close('the other side does not answer')
     }
     let timer = clock.after(ANSWER_MS, check)
@@ -328,7 +336,8 @@ export class Conversation implements PacketSink {
     const listen = (take: (packet: SubackPacket) => void): void => {
       this.#suback = take
     }
-    const packetId = SUBSCRIBE_ID
+    // Messages take the ids in turn, so a later request takes the one farthest from theirs. [MQTT-2.2.1-3]
+    const packetId = again === undefined ? SUBSCRIBE_ID : packetIdOf(this.#lastOffset + HALF_OF_IDS)
     this.#connection.send({ kind: 'subscribe', packetId, subscriptions, properties: {} })
     // A later answer may lie unread for as long as there is no room here.
     const answer = again === undefined ? this.#answer(listen) : new Promise<SubackPacket>(listen)
@@ -358,6 +367,7 @@ export class Conversation implements PacketSink {
     const flow = this.#flow
     if (flow === undefined) return
     for (const delivery of deliveries) {
+      this.#lastOffset = delivery.offset
       const message = delivery.released ? delivery.message : this.#outgoing(delivery.message, flow)
       if (message === undefined) {
         flow.session.acknowledge(delivery.offset)
