@@ -9,6 +9,7 @@ import { FrameType, type Method } from '../packets.ts'
 import type { AmqpServices } from '../services.ts'
 import { RemoteLink } from './connection.ts'
 import { type ShovelValue, shovelOf } from './definition.ts'
+import { linkOf } from './federation.ts'
 import type { Link } from './link.ts'
 import { Shovel } from './shovel.ts'
 
@@ -218,3 +219,33 @@ test.each([3, 'queue-length'])(
     expect(onDone).toHaveBeenCalledOnce()
   },
 )
+
+test('a link of federation removes at its upstream a binding that went while it was down', async () => {
+  const links: ScriptedLink[] = []
+  const answers: typeof ANSWERS = {
+    ...ANSWERS,
+    'exchange.declare': { name: 'exchange.declare-ok' },
+    'queue.unbind': { name: 'queue.unbind-ok' },
+  }
+  vi.spyOn(RemoteLink, 'open').mockImplementation(async ({ take }) => {
+    links.push(new ScriptedLink(take, answers))
+    return links.at(-1) as unknown as RemoteLink
+  })
+  const binding = { source: 'x', destination: { name: 'q' }, arguments: {} }
+  const bindings = ['stays', 'goes'].map((routingKey) => ({ ...binding, routingKey }))
+  const exchanges = { get: () => ({ type: 'direct', arguments: {} }), bindings: () => bindings }
+  const services = { clusterName: () => 'ours', exchanges } as unknown as AmqpServices
+  const upstream = { tenant: 'default', name: 'u', version: 1, definition: { uri: 'amqp://from' } }
+  const link = linkOf(upstream, 'exchange', 'x')
+  const clock = new VirtualClock()
+  const options = { services, clock, random: () => 0, onTrouble: vi.fn(), onDone: vi.fn() }
+  const shovel = new Shovel({ ...link, destination: link.source }, options)
+  await settle()
+  links[1]?.say({ name: 'basic.cancel', consumerTag: 'c', noWait: true })
+  await settle()
+  bindings.pop()
+  await clock.advance(2_000)
+  expect(links[3]?.all('queue.bind')).toMatchObject([{ routingKey: 'stays' }])
+  expect(links[3]?.all('queue.unbind')).toMatchObject([{ routingKey: 'goes' }])
+  await shovel.stop()
+})

@@ -17,7 +17,7 @@ import { RemoteLink } from './connection.ts'
 import { type ShovelDefinition, type ShovelSide, uriOf } from './definition.ts'
 import type { Link } from './link.ts'
 import { LocalLink } from './local-link.ts'
-import { ensureQueue, openSource, type Source } from './sources.ts'
+import { type Bound, ensureQueue, openSource, type Source } from './sources.ts'
 
 export interface ShovelOptions {
   readonly services: AmqpServices
@@ -60,6 +60,7 @@ export class Shovel implements Task<ShovelDefinition> {
   readonly definition: ShovelDefinition
   readonly #options: ShovelOptions
   readonly #kept: KeptConnection
+  readonly #bindings = new Map<string, Bound>()
   #run: Run | undefined
   #moved = 0
   #looped = 0
@@ -104,7 +105,7 @@ export class Shovel implements Task<ShovelDefinition> {
     this.#run = run
     try {
       // A side that never answers must not hold up a stop.
-      const reason = await Promise.race([run.begin(), run.ended])
+      const reason = await Promise.race([run.begin(this.#bindings), run.ended])
       if (reason !== undefined) return reason
       connected()
       return await run.ended
@@ -170,7 +171,7 @@ class Run {
   }
 
   /** Rejects with an Error when a side cannot be reached, or refuses. */
-  async begin(): Promise<void> {
+  async begin(made: Map<string, Bound>): Promise<void> {
     const { source, destination, prefetch, federated } = this.#definition
     this.#destination = await this.#open(destination, {
       delivered: () => undefined,
@@ -190,7 +191,8 @@ class Run {
     const isWithin = this.#links.every(({ clusterName }) => clusterName === own)
     if (isWithin && feedsItself(this.#definition))
       throw new Error('source and destination are the same queue')
-    const from = await openSource(this.#source.channel, this.#definition, this.#options.services)
+    const { services } = this.#options
+    const from = await openSource(this.#source.channel, this.#definition, { services, made })
     this.#left = this.#counting.left(from.messages)
     if (this.#left === 0) {
       this.#over()

@@ -23,12 +23,12 @@ const COLLECTING_MS = 7 * 86_400_000
 export async function openSource(
   channel: ClientChannel,
   definition: ShovelDefinition,
-  services: AmqpServices,
+  downstream: Pick<FederationLink, 'services' | 'made'>,
 ): Promise<Source> {
   const { name, source, federated } = definition
   const { queue, exchange = '', routingKey = '' } = source
   if (federated !== undefined) {
-    const link = { channel, federated, services }
+    const link = { channel, federated, ...downstream }
     return queue === undefined ? federatedExchange(exchange, link) : federatedQueue(queue, link)
   }
   if (queue !== undefined) return { queue, messages: await ensureQueue(channel, queue) }
@@ -70,6 +70,8 @@ interface FederationLink {
   readonly channel: ClientChannel
   readonly federated: Federated
   readonly services: AmqpServices
+  /** The upstream may have these bindings, from this connection or an earlier one. */
+  readonly made: Map<string, Bound>
 }
 
 /** Messages move only while consumers here have nothing to do. */
@@ -89,12 +91,12 @@ async function federatedQueue(
   }
 }
 
-type Bound = Omit<MethodOf<'queue.unbind'>, 'name'>
+export type Bound = Omit<MethodOf<'queue.unbind'>, 'name'>
 
 /** A queue at the upstream has the bindings that the exchange has here, so only wanted messages travel. */
 async function federatedExchange(
   exchange: string,
-  { channel, federated, services }: FederationLink,
+  { channel, federated, services, made }: FederationLink,
 ): Promise<Source> {
   const { name, tenant, hopsMax, expiresMs = COLLECTING_MS, messageTtlMs } = federated
   const own = services.exchanges.get(name, tenant)
@@ -138,10 +140,14 @@ async function federatedExchange(
         wanted.set(key, { ticket: 0, queue, exchange, routingKey, arguments: tableIn(plain) })
       }
       for (const [key, binding] of wanted) {
-        if (!bound.has(key)) await channel.ask({ name: 'queue.bind', noWait: false, ...binding })
+        if (bound.has(key)) continue
+        await channel.ask({ name: 'queue.bind', noWait: false, ...binding })
+        made.set(key, binding)
       }
-      for (const [key, binding] of bound) {
-        if (!wanted.has(key)) await channel.ask({ name: 'queue.unbind', ...binding })
+      for (const [key, binding] of made) {
+        if (wanted.has(key)) continue
+        await channel.ask({ name: 'queue.unbind', ...binding })
+        made.delete(key)
       }
       bound = wanted
       return true
