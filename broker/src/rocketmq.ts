@@ -39,6 +39,7 @@ export interface RocketMqParts {
   readonly placement: PlacementClient
   readonly mesh: PeerMesh
   readonly messaging: Messaging
+  readonly pressure: ServicesOptions['pressure']
   readonly hosted: HostedShards
   readonly storage: StorageAdapter
   readonly topics: Topics
@@ -80,6 +81,7 @@ function rocketMqTenant(parts: RocketMqParts, tenant: string): ServicesOptions {
     self: metadata.self,
     clock: systemClock,
     limits,
+    pressure: parts.pressure,
     tracing: parts.tracing,
     audit: actionRecorder(parts),
     topics: new TopicLogs({ ...given, ...naming, definitions: new PlacedTopics(given) }),

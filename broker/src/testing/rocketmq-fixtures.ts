@@ -220,6 +220,7 @@ export class RocketMqBench {
         },
       },
       newShares: (how) => new SharePartitions({ ...given, ...how }),
+      pressure: { refuses: () => false },
       keepLater: (place, record, dueAtMs) => {
         this.later.push({ place, record, dueAtMs })
         return Promise.resolve(String(this.later.length - 1))

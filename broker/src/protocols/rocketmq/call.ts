@@ -56,6 +56,7 @@ export interface Services {
   readonly keepLater: (place: Place, record: NewRecord, dueAtMs: number) => Promise<string>
   /** False: there is none, or its time has come. */
   readonly forget: (place: Place, handle: string) => Promise<boolean>
+  readonly pressure: { refuses(): boolean }
   readonly counts: Counts
   readonly traffic: Traffic
   readonly renewals: Renewals

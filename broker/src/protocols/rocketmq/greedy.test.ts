@@ -172,3 +172,14 @@ test('heartbeats look at each of their groups only a few times', () => {
   bench.services.clients.beat(said, channel)
   expect(looks).toBeLessThan(30 * consumers.length)
 })
+
+test('full storage refuses a delayed message, but not one that a consumer sends back', async () => {
+  await bench.ask(client, REQUEST.sendMessage, FIELDS, LARGE)
+  vi.spyOn(bench.services.pressure, 'refuses').mockReturnValue(true)
+  const properties = joinProperties([[PROPERTY.delayLevel, '3']])
+  const sent = await bench.ask(client, REQUEST.sendMessage, { ...FIELDS, properties }, LARGE)
+  expect(sent).toMatchObject({ code: RESPONSE.serviceNotAvailable, remark: 'the storage is full' })
+  client.send(REQUEST.consumerSendBack, { ...FIELDS, group: 'g', originTopic: 't' })
+  await commits(20)
+  expect(bench.later).toHaveLength(1)
+})

@@ -64,14 +64,16 @@ export function publish(services: Services, publishing: Publishing, tell: Tell):
   }
   const dueMs = dueAt(first.properties, nowMs)
   if (isHalf(first)) prepare(services, publishing, first).then(done, done)
-  else if (dueMs !== undefined && dueMs > nowMs) {
+  else if (dueMs === undefined || dueMs <= nowMs) append(services, publishing, done)
+  else if (services.pressure.refuses()) done(appendError('full'))
+  else {
     const record = laterRecord(publishing, first, dueMs)
     services.keepLater(publishing, record, dueMs).then((handle) => {
       const messageId = propertyIn(first.properties, PROPERTY.uniqueKey) ?? ''
       const recallHandle = encodeRecall({ dueMs, messageId, handle, ...publishing })
       done({ offset: 0, recallHandle })
     }, done)
-  } else append(services, publishing, done)
+  }
 }
 
 /** The log would say so too late: after a message that waits was acknowledged, or after a part of a batch was stored. */

@@ -27,7 +27,7 @@ import { Resets } from './shards/resets.ts'
 import { Traffic } from './traffic.ts'
 
 export interface ServicesOptions
-  extends Pick<Services, 'keepLater' | 'forget' | 'limits' | 'tracing' | 'audit'>,
+  extends Pick<Services, 'keepLater' | 'forget' | 'pressure' | 'limits' | 'tracing' | 'audit'>,
     Pick<PopsOptions, 'newShares'> {
   /** Id of this broker. */
   readonly self: string
@@ -96,6 +96,7 @@ export function servicesOf(
     halves,
     keepLater,
     forget,
+    pressure: options.pressure,
     audit: options.audit,
     limits: options.limits,
     calls,
