@@ -69,6 +69,8 @@ const everywhere = [
         '^broker/src/testing/kafka-fuzz\\.ts$',
         // How protocols describe themselves: the command line reads it at every start, and no server.
         '^broker/src/protocols\\.ts$',
+        // `robust sub` needs it in the archive, which has nothing else of that workspace.
+        '^chaos/src/workloads/kafka-logging\\.ts$',
         // An entry of its own, for who may not see the contracts.
         '^proto/src/node-internals/index\\.ts$',
         // The interface of clients of RocketMQ, which is no contract between our processes.

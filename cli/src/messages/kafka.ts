@@ -1,6 +1,6 @@
 /** Apache Kafka: an address is the name of a topic. */
 import { randomUUID } from 'node:crypto'
-import { KAFKA_LOGGING } from '@robust/chaos'
+import { KAFKA_LOGGING } from '@robust/chaos/kafka-logging'
 import type { Admin } from 'kafkajs'
 import kafkajs from 'kafkajs'
 import { type ClientOptions, type MessageClient, textHeaders } from './client.ts'
