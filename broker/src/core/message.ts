@@ -112,6 +112,8 @@ export interface PublishConfirm {
   readonly refusable?: boolean
   /** True: the publisher can wait no longer, so a full queue goes without the message. All others still get it. */
   readonly givesUp?: (() => boolean) | undefined
+  /** The publisher's session ends with its connection, so it never sends the message again under the same token. */
+  readonly isNeverRepeated?: boolean
   /** Nobody waits: `settle` need not be called. */
   readonly isSilent?: boolean
   /** The connection that the message came by, if it can be taken over by another one. */

@@ -200,7 +200,8 @@ export class Messaging {
         if (pressure.isFull && this.#refuse(message, route, receipt)) return false
       }
     }
-    this.#deliverOnce(message, route)
+    if (message.qos < 2 || receipt?.isNeverRepeated === true) deliverLive(message, route.targets)
+    else this.#deliverOnce(message, route)
     const alone = peers.length + groups.length === 0 && !kept
     if (alone && !message.retain) {
       if (message.qos === 0 || this.#options.mayAcknowledge()) return true

@@ -59,6 +59,7 @@ class Owed implements PublishConfirm {
   delayMs = 0
   /** Monotonic: when the message came; negative: its acknowledgement says nothing about how long it took. */
   sinceMs = -1
+  isNeverRepeated = false
   readonly #inbound: Inbound
 
   constructor(inbound: Inbound, type: 4 | 5) {
@@ -421,6 +422,7 @@ export class Inbound implements PublishConfirm {
     const message = this.#messageOf(view, context)
     this.#services.tracing?.active?.received(message, address, context.publisher)
     if (!session.durable) {
+      owed.isNeverRepeated = known === undefined
       this.#route(message, owed)
       return
     }
