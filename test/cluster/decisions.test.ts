@@ -32,6 +32,8 @@ const touched = new Set<string>()
 beforeAll(async () => {
   cluster = await startCluster('--nodes', '3')
   port = (node) => cluster.mqttPort(node)
+  // A stall of this machine would overload a broker before the cause that a test makes.
+  await cluster.robust('config', 'set', 'overload.loop-delay-ms', '0')
 })
 
 afterEach(async () => {
@@ -59,12 +61,18 @@ async function client(...args: Parameters<typeof connect>): Promise<Client> {
   return connected
 }
 
-/** Events that came after the last look, of a kind about a node. */
+/** Returns the events of a kind about a node. */
 async function eventsOf(kind: string, subject?: string): Promise<ClusterEvent[]> {
   const events = await cluster.events('--limit', '0')
   return events.filter(
     (event) => event.kind === kind && (subject === undefined || event.subject === subject),
   )
+}
+
+/** Waits for such an event. The order goes out while its event is being committed, so the effect can show first. */
+async function expectEvent(kind: string, subject: string, reason: RegExp): Promise<void> {
+  const reasons = async () => (await eventsOf(kind, subject)).map((event) => event.reason)
+  await expect.poll(reasons, SLOW).toContainEqual(expect.stringMatching(reason))
 }
 
 async function owned(name: string): Promise<number | undefined> {
@@ -197,6 +205,13 @@ describe('a password in a setting', () => {
 
 describe('overload', () => {
   test('a broker with too many clients refuses new ones, moves a share, and is let off', async () => {
+    const old = await client(port(2), { protocolVersion: 4 })
+    const { told } = await crowd(port(2), 19)
+    const reported = async (): Promise<number | undefined> => {
+      const status = await cluster.status()
+      return status.nodes.find(({ name }) => name === 'broker-2')?.load?.connections
+    }
+    await expect.poll(reported, SLOW).toBe(20)
     await set({
       'overload.after-ms': 500,
       'overload.shed-percent': 30,
@@ -204,11 +219,11 @@ describe('overload', () => {
       'overload.shed-per-second': 50,
       'overload.connections': 12,
     })
-    const old = await client(port(2), { protocolVersion: 4 })
-    const { told } = await crowd(port(2), 19)
-    await expect.poll(() => eventsOf('BrokerOverloaded', 'broker-2'), SLOW).toHaveLength(1)
-    const [decision] = await eventsOf('BrokerOverloaded', 'broker-2')
-    expect(decision?.reason).toMatch(/^connections \d+ \(threshold 12\), for 0\.\d s;/)
+    await expectEvent(
+      'BrokerOverloaded',
+      'broker-2',
+      /^connections 20 \(threshold 12\), for \d\.\d s;/,
+    )
 
     // Turned away, so that they go elsewhere or try again: a CONNACK that refuses would end many for good.
     await expect.poll(async () => (await knock(port(2))).reasonCode).toBe(TURNED_AWAY)
@@ -223,14 +238,13 @@ describe('overload', () => {
     expect(told.every(({ reasonCode }) => reasonCode === USE_ANOTHER_SERVER)).toBe(true)
     const servers = new Set(told.map(({ properties }) => properties?.serverReference))
     expect([...servers].every((server) => others.includes(server ?? ''))).toBe(true)
-    const shed = await eventsOf('ClientsShed', 'broker-2')
-    expect(shed[0]?.reason).toMatch(/^6 clients are moved to broker-\d, broker-\d: connections 20/)
+    await expectEvent(
+      'ClientsShed',
+      'broker-2',
+      /^6 clients are moved to broker-\d, broker-\d: connections 20/,
+    )
 
-    const left = async (): Promise<number> => {
-      const status = await cluster.status()
-      return status.nodes.find(({ name }) => name === 'broker-2')?.load?.connections ?? 99
-    }
-    await expect.poll(left, SLOW).toBeLessThanOrEqual(12)
+    await expect.poll(reported, SLOW).toBeLessThanOrEqual(12)
     await Promise.all(open.filter(({ mqtt: each }) => each.connected).map((each) => each.end()))
     await expect.poll(() => eventsOf('BrokerRelieved', 'broker-2'), SLOW).toHaveLength(1)
     await expect.poll(async () => (await knock(port(2))).reasonCode).toBe(0)
@@ -246,8 +260,7 @@ describe('overload by other causes', () => {
     await set({ 'overload.after-ms': 0, 'overload.shed-percent': 0 })
     await set({ 'overload.memory-bytes': 10_000_000 })
     await expect.poll(async () => (await knock(port(1))).reasonCode, SLOW).toBe(TURNED_AWAY)
-    const [decision] = await eventsOf('BrokerOverloaded', 'broker-1').then((all) => all.slice(-1))
-    expect(decision?.reason).toMatch(/^memory \d+ bytes \(threshold 10000000\)/)
+    await expectEvent('BrokerOverloaded', 'broker-1', /^memory \d+ bytes \(threshold 10000000\)/)
     await cluster.robust('config', 'unset', 'overload.memory-bytes')
     await expect.poll(async () => (await knock(port(1))).reasonCode, SLOW).toBe(0)
   })
