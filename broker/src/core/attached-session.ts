@@ -20,6 +20,7 @@ import type { Attachment, Delivery, SessionAddress } from './ports/connections.t
 import { Source } from './publish-source.ts'
 import { PushedOffsets } from './pushed-offsets.ts'
 import { Releases } from './releases.ts'
+import { RetainedUpdates } from './retained-updates.ts'
 import type { Attached, AttachRequest, DetachRequest } from './sessions/attach-requests.ts'
 import type { Will } from './sessions/session.ts'
 import type { ShardClient } from './shard-client.ts'
@@ -139,6 +140,7 @@ export class AttachedSession implements Subscriber {
   #releases: Releases | undefined
   #toAcknowledge: number[] | undefined
   #source: Source | undefined
+  #retainedUpdates: RetainedUpdates | undefined
   #started = false
   #closed = false
   /** How it was detached. */
@@ -245,7 +247,25 @@ export class AttachedSession implements Subscriber {
     this.#call((to) => ({ kind: 'start', to })).catch(() => undefined)
   }
 
+  /** Runs `read`, within which `newestRetained` knows what has been published since. */
+  async readingRetained(read: () => Promise<void>): Promise<void> {
+    this.#retainedUpdates ??= new RetainedUpdates()
+    const updates = this.#retainedUpdates
+    updates.readers++
+    try {
+      await read()
+    } finally {
+      if (--updates.readers === 0) this.#retainedUpdates = undefined
+    }
+  }
+
+  /** Returns what is retained now for the addresses of messages that were read from storage. */
+  newestRetained(stored: readonly Message[]): readonly Message[] {
+    return this.#retainedUpdates?.applyTo(stored) ?? stored
+  }
+
   deliver(message: Message, subscriptions: readonly Subscription[]): void {
+    if (this.#retainedUpdates !== undefined && message.retain) this.#retainedUpdates.note(message)
     if (!this.#started) return
     if (subscriptions.length > 1 && this.#context.separatesCopies()) {
       for (const copy of copiesFor(subscriptions)) this.#deliver(message, copy)

@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { AttachedSession } from '../../core/attached-session.ts'
 import { BrokerError } from '../../core/errors.ts'
 import type { Message, PublishConfirm } from '../../core/message.ts'
@@ -433,4 +433,42 @@ test('a client is slow when its inbox waits behind a message of a shared subscri
   }
   await bench.advance(8_000)
   expect(bench.log.at(-1)?.fields.errId).toBe('MQTT_SLOW_CLIENT')
+})
+
+describe.each([
+  { kind: 'clean', sessionExpiryInterval: 0, broker: 0 },
+  { kind: 'clean', sessionExpiryInterval: 0, broker: 1 },
+  { kind: 'lasting', sessionExpiryInterval: 60, broker: 0 },
+  { kind: 'lasting', sessionExpiryInterval: 60, broker: 1 },
+])('a retained message that a $kind session at broker $broker is reading', (where) => {
+  test.each([
+    ['is replaced', 'online', ['online', 'online, retained']],
+    ['is cleared', '', ['']],
+  ])('%s, and does not come behind that', async (_, payload, expected) => {
+    const topic = `status/${nextName()}`
+    const publisher = await connected()
+    const publish = async (text: string) => {
+      publisher.publish(topic, text, { qos: 1, messageId: 1, retain: true })
+      await publisher.next('puback')
+    }
+    await publish('offline')
+    const { sessionExpiryInterval, broker } = where
+    const subscriber = await connected({ sessionExpiryInterval }, {}, broker)
+    const { storage } = bench.cluster
+    const get = storage.get.bind(storage)
+    const read = vi.spyOn(storage, 'get').mockImplementationOnce(async (...key) => {
+      const value = await get(...key)
+      await publish(payload)
+      return value
+    })
+    const search = vi.spyOn(Messaging.prototype, 'retainedPages')
+    onTestFinished(() => [read, search].forEach((spy) => void spy.mockRestore()))
+    await subscriber.subscribe(topic, 1)
+    await search.mock.results[0]?.value
+    await publish('end')
+    const got = () =>
+      subscriber.publishes.map((each) => `${each.payload}${each.retain ? ', retained' : ''}`)
+    await eventually(() => got().includes('end'))
+    expect(got()).toEqual([...expected, 'end'])
+  })
 })

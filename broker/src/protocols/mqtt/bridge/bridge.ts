@@ -2,6 +2,7 @@
  * A bridge for as long as this broker has it: it keeps a conversation with the other side going. What is to be
  * carried out waits in the bridge's durable session, from the moment at which the bridge was made.
  */
+import type { AttachedSession } from '../../../core/attached-session.ts'
 import { effectiveQos, type Message, type Subscription } from '../../../core/message.ts'
 import { KeptConnection, type KeptConnectionStatus } from '../../shared/kept-connection.ts'
 import {
@@ -78,22 +79,26 @@ export class Bridge {
       if (wanted.length === 0) return
       const known = new Set(session.filters())
       for (const filter of filters) if (!known.has(filter)) this.#uncopied.add(filter)
-      await session.subscribe(wanted)
-      for (const subscription of wanted) {
-        if (!this.#uncopied.has(subscription.filter)) continue
-        await messaging.retainedPages(subscription.filter, async (kept) => {
-          const messages = kept.flatMap((stored) => {
-            const qos = effectiveQos(stored, [subscription])
-            const message: Message = { ...stored, qos, retain: true, token: '' }
-            return qos === 0 ? [] : [{ message, identifiers: [] }]
-          })
-          if (messages.length > 0) await session.enqueue(messages)
-          return true
-        })
-        this.#uncopied.delete(subscription.filter)
-      }
+      await session.readingRetained(() => this.#subscribe(session, wanted))
     } finally {
       await session.detach({ publishWill: false, expirySeconds: undefined })
+    }
+  }
+
+  async #subscribe(session: AttachedSession, wanted: readonly Subscription[]): Promise<void> {
+    await session.subscribe(wanted)
+    for (const subscription of wanted) {
+      if (!this.#uncopied.has(subscription.filter)) continue
+      await this.#options.messaging.retainedPages(subscription.filter, async (kept) => {
+        const messages = session.newestRetained(kept).flatMap((stored) => {
+          const qos = effectiveQos(stored, [subscription])
+          const message: Message = { ...stored, qos, retain: true, token: '' }
+          return qos === 0 ? [] : [{ message, identifiers: [] }]
+        })
+        if (messages.length > 0) await session.enqueue(messages)
+        return true
+      })
+      this.#uncopied.delete(subscription.filter)
     }
   }
 

@@ -181,7 +181,9 @@ async function connectLater(
   const given = unasked.length > 0 ? await subscribeUnasked(attached, unasked) : NOTHING
   const connected = finish(session, { attached, packet, identity })
   if (connected === undefined) return
-  for (const fresh of given) void sendRetained(session, connected, fresh)
+  for (const fresh of given) {
+    void attached.readingRetained(() => sendRetained(session, connected, fresh))
+  }
 }
 
 /** Undefined: the client has gone in the meantime. */

@@ -35,7 +35,15 @@ interface Asked {
 }
 
 /** Resolves when all of them are answered; retained messages come afterwards. */
-export async function subscribe(
+export function subscribe(
+  session: MqttSession,
+  connected: Connected,
+  packets: readonly SubscribePacket[],
+): Promise<void> {
+  return connected.session.readingRetained(() => subscribeAndAnswer(session, connected, packets))
+}
+
+async function subscribeAndAnswer(
   session: MqttSession,
   connected: Connected,
   packets: readonly SubscribePacket[],
@@ -63,7 +71,7 @@ export async function subscribe(
   for (const [index, { packetId }] of packets.entries()) {
     answer(session, packetId, asked[index] ?? [])
   }
-  void sendAllRetained(session, connected, fresh)
+  void connected.session.readingRetained(() => sendAllRetained(session, connected, fresh))
 }
 
 function askedBy(session: MqttSession, connected: Connected, packet: SubscribePacket): Asked[] {
@@ -196,7 +204,7 @@ async function sendKept(
 ): Promise<void> {
   const identifiers = subscription.identifier === 0 ? [] : [subscription.identifier]
   const durable: { message: Message; identifiers: readonly number[] }[] = []
-  for (const stored of kept) {
+  for (const stored of connected.session.newestRetained(kept)) {
     const qos = effectiveQos(stored, [subscription])
     const message: Message = { ...stored, qos, retain: true, token: qos === 2 ? nextToken() : '' }
     if (qos > 0 && connected.session.durable) durable.push({ message, identifiers })
