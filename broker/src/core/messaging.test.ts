@@ -266,6 +266,23 @@ describe('Messaging', () => {
     expect(watcher.client.live).toEqual([])
   })
 
+  test.each([
+    ['a delayed will', FOREVER],
+    ['the will of a session that expires', 2],
+  ])('%s is not published by an owner that was replaced unawares', async (_, expirySeconds) => {
+    const watcher = await connect(a, 'watcher', { expirySeconds: 0 })
+    await watcher.attached.subscribe([wanting('wills')])
+    const name = nameOwnedBy('a')
+    const will = { message: messageTo('wills', 'gone'), delaySeconds: 5 }
+    const first = await connect(b, name, { will, expirySeconds })
+    await first.attached.detach({ publishWill: true, expirySeconds: undefined })
+    await cluster.clock.advance(1_000)
+    await cluster.own(cluster.shardOfSession(name), 'b')
+    await connect(b, name)
+    await cluster.clock.advance(60_000)
+    expect(watcher.client.live).toEqual([])
+  })
+
   test('a session that is resumed for this connection only gets what waits for it', async () => {
     const name = nameOwnedBy('b')
     const { attached } = await connect(a, name)

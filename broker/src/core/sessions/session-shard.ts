@@ -443,6 +443,11 @@ export class SessionShard {
   async #publishWill(session: Session): Promise<void> {
     const { will } = session
     if (will === undefined) return
+    // A broker that was paused may have lost the shard, and the client may be back at the new owner.
+    const { writer } = this.#options
+    writer.probe()
+    await writer.lacksRoom()
+    if (this.#stopped || writer.lost) throw new BrokerError('UNAVAILABLE', 'the shard has moved')
     session.will = undefined
     const isBack = () => [...this.#attaching].some((request) => request.session === session.name)
     try {
