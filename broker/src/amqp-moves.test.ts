@@ -1,25 +1,20 @@
 // Clients of both versions of AMQP whose queue gets another owner, which hears of them late.
 
-import { createMemoryStorage } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { AmqpBench } from './testing/amqp-fixtures.ts'
 import { Amqp10Bench } from './testing/amqp10-fixtures.ts'
 import { ConsumerProbe, sendTo } from './testing/consumer-probe.ts'
-import { CoreCluster, type CoreNode } from './testing/core-cluster.ts'
+import type { CoreCluster, CoreNode } from './testing/core-cluster.ts'
+import { movingShard } from './testing/moving-shard.ts'
 
 const queue = 'q'
 
 let cluster: CoreCluster
-/** Has the client. */
 let far: CoreNode
-/** Is the next owner. */
 let next: CoreNode
 
 beforeEach(async () => {
-  cluster = new CoreCluster(createMemoryStorage(), 1)
-  far = cluster.join('far')
-  next = cluster.join('next')
-  await cluster.ownAll(() => 'far')
+  ;({ cluster, far, next } = await movingShard())
   await far.queues.client.create(queue, {})
   await sendTo(far, queue, '1', '2')
 })

@@ -1,25 +1,19 @@
 // The single active consumer of a queue, and an exclusive one, keep their place when the way to the queue changes.
 
-import { createMemoryStorage } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { ConsumerProbe, sendTo } from '../../testing/consumer-probe.ts'
-import { CoreCluster, type CoreNode } from '../../testing/core-cluster.ts'
+import type { CoreCluster, CoreNode } from '../../testing/core-cluster.ts'
+import { movingShard } from '../../testing/moving-shard.ts'
 import { settle } from '../../testing/virtual-clock.ts'
 
 const queue = 'q'
 
 let cluster: CoreCluster
-/** Has the sole consumer. */
 let far: CoreNode
-/** Has the other consumers, and is the next owner. */
 let next: CoreNode
 
 beforeEach(async () => {
-  cluster = new CoreCluster(createMemoryStorage(), 1)
-  far = cluster.join('far')
-  next = cluster.join('next')
-  cluster.join('owner')
-  await cluster.ownAll(() => 'owner')
+  ;({ cluster, far, next } = await movingShard())
 })
 
 /** The next owner hears of the other consumers first. */
