@@ -1,8 +1,8 @@
 // Clients of both versions of AMQP whose queue gets another owner, which hears of them late.
 
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { AmqpBench } from './testing/amqp-fixtures.ts'
-import { Amqp10Bench } from './testing/amqp10-fixtures.ts'
+import { Amqp10Bench, messageOf } from './testing/amqp10-fixtures.ts'
 import { ConsumerProbe, sendTo } from './testing/consumer-probe.ts'
 import type { CoreCluster, CoreNode } from './testing/core-cluster.ts'
 import { movingShard } from './testing/moving-shard.ts'
@@ -19,8 +19,32 @@ beforeEach(async () => {
   await sendTo(far, queue, '1', '2')
 })
 
-function coreOf({ queues }: CoreNode) {
-  return { clock: cluster.clock, queues: queues.client, consuming: queues.consuming }
+function coreOf({ name, nodeEpoch, queues, exchanges, messaging }: CoreNode) {
+  const connectionName = (id: number | string) => `${name}/${nodeEpoch}/${id}`
+  const parts = { queues: queues.client, consuming: queues.consuming, exchanges, messaging }
+  return { clock: cluster.clock, connectionName, live: messaging, ...parts }
+}
+
+async function benchAt(node: CoreNode): Promise<Amqp10Bench> {
+  const bench = new Amqp10Bench(undefined, coreOf(node))
+  await bench.server.start()
+  return bench
+}
+
+const clientAt = async (node: CoreNode) => (await benchAt(node)).client()
+const text = (value: string) => ({ type: 'string', value }) as const
+const temporaryQueues = () => next.queues.client.list().filter(({ lifetime }) => lifetime)
+
+/** The owner stores nothing more. */
+function stall(): void {
+  vi.spyOn(cluster.storage, 'commit').mockReturnValueOnce(new Promise(() => undefined))
+}
+
+async function crash(gapMs = 0): Promise<void> {
+  await cluster.kill('owner')
+  await cluster.clock.advance(gapMs)
+  await cluster.own(0, 'next')
+  await cluster.clock.advance(1_000)
 }
 
 /** Moves the queue, and runs `first` before the next owner hears of the client. */
@@ -48,10 +72,59 @@ describe('a consumer that the next owner refuses for an exclusive one', () => {
   })
 
   test('gives its messages back with its link in AMQP 1.0', async () => {
-    const client = await new Amqp10Bench(undefined, coreOf(far)).client()
-    await client.receiver(0, { address: { type: 'string', value: queue } })
+    const client = await clientAt(far)
+    await client.receiver(0, { address: text(queue) })
     const other = await move(exclusive)
     expect(client.take('detach')).toMatchObject([{ error: { condition: 'amqp:resource-locked' } }])
     expect(other.values).toEqual(['1', '2'])
+  })
+})
+
+describe('a shared subscription that is not durable', () => {
+  const source = { address: text('t'), capabilities: ['topic', 'shared', 'global'] }
+
+  test('does not rely on a binding that its first consumer has not stored yet', async () => {
+    const [first, second] = [await clientAt(far), await clientAt(next)]
+    const { client } = far.queues
+    const changeRoutes = client.changeRoutes.bind(client)
+    vi.spyOn(client, 'changeRoutes').mockImplementationOnce((...change) => {
+      stall()
+      return changeRoutes(...change)
+    })
+    await first.receiver(0, source)
+    await second.receiver(0, source)
+    await cluster.kill('far')
+    await crash()
+    await second.sender(1, 't', ['topic'])
+    second.send({ name: 'transfer', handle: 1, deliveryId: 0 }, messageOf('m'))
+    await cluster.clock.advance(100)
+    expect(second.take('transfer')).toHaveLength(1)
+  })
+
+  test('goes when the broker that has made it dies before it consumes', async () => {
+    vi.spyOn(far.queues.consuming, 'consume').mockReturnValue(new Promise(() => undefined))
+    await (await clientAt(far)).receiver(0, source)
+    await cluster.kill('far')
+    expect(temporaryQueues()).toHaveLength(1)
+    await cluster.clock.advance(32_000)
+    expect(temporaryQueues()).toEqual([])
+  })
+
+  test('waits for a consumer of which its owner has stored nothing', async () => {
+    const [staying, leaving] = [await clientAt(far), await clientAt(next)]
+    const { consuming } = far.queues
+    const consume = consuming.consume.bind(consuming)
+    vi.spyOn(consuming, 'consume').mockImplementationOnce((wanted) => {
+      stall()
+      return consume(wanted)
+    })
+    expect(await staying.receiver(0, source)).toBeDefined()
+    await cluster.cut('far', 'next')
+    await crash()
+    await leaving.receiver(0, source)
+    await leaving.ask({ name: 'detach', handle: 0, closed: true }, 'detach')
+    await cluster.cut('far', 'next', false)
+    await cluster.clock.advance(32_000)
+    expect(staying.take('detach')).toEqual([])
   })
 })

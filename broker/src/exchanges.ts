@@ -44,7 +44,7 @@ export function composeExchanges(parts: ExchangeParts): ComposedExchanges {
 }
 
 /** Bindings of queues with a lifetime are kept with the queue, and announced with it. */
-function followLifetimes(queues: QueueTable, table: ExchangeTable): void {
+export function followLifetimes(queues: QueueTable, table: ExchangeTable): void {
   queues.observe((key) => {
     const known = queues.knownOf(key)
     if (known === undefined) table.forget(key)
@@ -54,14 +54,14 @@ function followLifetimes(queues: QueueTable, table: ExchangeTable): void {
   })
 }
 
-function lifetimeBindingsOf(routes: QueueRoutes): LifetimeBindings {
+export function lifetimeBindingsOf(routes: QueueRoutes): LifetimeBindings {
   return {
     change: async ({ tenant, name, routes: now = [] }, edit) => {
       const bindings = now.map(bindingFrom)
       const edited = edit(bindings)
       if (edited === bindings) return
       const wanted = edited.map(storedBindingOf)
-      const added = wanted.filter((text) => !now.includes(text))
+      const added = edited.filter((binding) => !bindings.includes(binding)).map(storedBindingOf)
       const removed = now.filter((text) => !wanted.includes(text))
       await routes.changeRoutes(name, { added, removed }, tenant)
     },

@@ -119,8 +119,10 @@ export class TemporaryQueues {
     const known = this.#queues.get(key)
     if (known === undefined) throw new BrokerError('NOT_FOUND', 'there is no such queue')
     const removed = new Set(change.removed)
-    const kept = (known.queue.routes ?? []).filter((route) => !removed.has(route))
+    const { routes: before = [] } = known.queue
+    const kept = before.filter((route) => !removed.has(route))
     const routes = [...new Set([...kept, ...change.added])]
+    if (removed.size === 0 && routes.length === before.length) return this.#told(undefined)
     known.queue = { ...known.queue, routes, version: known.queue.version + 1 }
     known.announced = { ...known.announced, definition: definitionText(known.queue) }
     this.#store(key)
@@ -180,8 +182,9 @@ export class TemporaryQueues {
     for (const key of this.#idle) {
       const known = this.#queues.get(key)
       if (known === undefined || known.consumers > 0) continue
-      const { idleMs = Number.POSITIVE_INFINITY } = known.queue.lifetime ?? {}
-      const maxMs = known.wasConsumed ? Math.min(idleMs, REATTACH_MS) : idleMs
+      const { idleMs = Number.POSITIVE_INFINITY, awaitsLost } = known.queue.lifetime ?? {}
+      // A subscription is made for a consumer, whose broker may die before it has come.
+      const maxMs = known.wasConsumed || awaitsLost ? Math.min(idleMs, REATTACH_MS) : idleMs
       if (nowMs - known.usedAtMs >= maxMs) this.#remove(key)
     }
   }
@@ -194,11 +197,14 @@ export class TemporaryQueues {
     const queue = announcedQueue(announced)
     const usedAtMs = clock.nowMs()
     // The consumers of the owner before come one by one, and the first may go before the second is here.
-    const awaitsUntilMs = usedAtMs + (wasConsumed ? REATTACH_MS : 0)
+    // That owner may have died before it stored that it had any.
+    const { untilUnused, awaitsLost, idleMs } = queue.lifetime ?? {}
+    const awaits = untilUnused && !isNew
+    const awaitsUntilMs = usedAtMs + (awaits ? REATTACH_MS : 0)
     const known = { announced, queue, isNew, wasConsumed, consumers: 0, usedAtMs, awaitsUntilMs }
     this.#queues.set(announced.queue, known)
     this.#newestId = Math.max(this.#newestId, announced.id)
-    if (wasConsumed || queue.lifetime?.idleMs !== undefined) this.#idle.add(announced.queue)
+    if (awaits || awaitsLost || idleMs !== undefined) this.#idle.add(announced.queue)
     return known
   }
 

@@ -112,7 +112,9 @@ export class CoreCluster {
 
   join(name: string): CoreNode {
     const hosted = new HostedShards()
-    const { table, client: exchanges } = this.exchanges.join(this.queueTable, this)
+    const { table, client: exchanges } = this.exchanges.join(this.queueTable, this, {
+      changeRoutes: (...change): Promise<void> => queues.client.changeRoutes(...change),
+    })
     const keepers = { topics: this.topics, queues: this.queueTable, exchanges: table }
     const router = new Router(this, keepers)
     table.observe(() => router.keepersChanged())

@@ -2,7 +2,7 @@
  * The exchanges of the brokers of a CoreCluster: a table for each, and one list of entries as the metadata would have it. A
  * change is known to the broker that asked for it at once and to the others a moment later; it is done when all know.
  */
-import { bindingName } from '../cluster/exchange-directory.ts'
+import { bindingFrom, bindingName } from '../cluster/exchange-directory.ts'
 import {
   ExchangeClient,
   type ExchangeDefinitions,
@@ -18,6 +18,8 @@ import type { Removal } from '../core/exchanges/removal.ts'
 import type { Clock } from '../core/ports/clock.ts'
 import { queueKey } from '../core/queues/queue-key.ts'
 import type { QueueTable } from '../core/queues/queue-table.ts'
+import type { QueueRoutes } from '../core/queues/queues.ts'
+import { followLifetimes, lifetimeBindingsOf } from '../exchanges.ts'
 
 type Change = (table: ExchangeTable) => void
 
@@ -39,8 +41,8 @@ export class CoreExchanges {
     this.#clock = clock
   }
 
-  /** A broker more, which knows all that there is. */
-  join(queues: QueueTable, cluster: { readonly shardCount: number }) {
+  /** A broker more, which knows all that there is. With `routes` the owners keep the bindings of queues with a lifetime. */
+  join(queues: QueueTable, cluster: { readonly shardCount: number }, routes?: QueueRoutes) {
     const table = new ExchangeTable(queues, cluster)
     for (const exchange of this.#exchanges.values()) table.set(exchange)
     for (const [tenant, name, binding] of this.#bindings.values()) {
@@ -48,12 +50,19 @@ export class CoreExchanges {
     }
     for (const [queue, bindings] of this.#ofQueues) table.setQueueBindings(queue, bindings)
     this.#tables.push(table)
+    if (routes !== undefined) {
+      followLifetimes(queues, table)
+      // A broker that joins late has to hear of them, and the table of queues is older than it.
+      queues.observe((key) =>
+        this.#ofQueues.set(key, queues.knownOf(key)?.routes?.map(bindingFrom) ?? []),
+      )
+    }
     const client = new ExchangeClient({
       table,
       queues,
       clock: this.#clock,
       definitions: this.#definitions(table),
-      lifetimeBindings: this.#lifetimeBindings(table),
+      lifetimeBindings: routes ? lifetimeBindingsOf(routes) : this.#lifetimeBindings(table),
       isComplete: () => true,
     })
     return { table, client }

@@ -137,11 +137,11 @@ export class ExchangeClient implements Exchanges {
       if (refusal !== undefined) throw new BrokerError('REFUSED', refusal)
       if (queue?.lifetime !== undefined) {
         const text = textOfBinding(known)
-        await this.#options.lifetimeBindings.change(queue, (now) => {
-          const equal = now.findLast((each) => textOfBinding(each) === text)
-          if (equal?.sourceId === known.sourceId && equal.destinationId === queue.id) return now
-          return [...now.filter((each) => textOfBinding(each) !== text), known]
-        })
+        // The owner is asked for a known binding too: it announces one before it has stored it.
+        await this.#options.lifetimeBindings.change(queue, (now) => [
+          ...now.filter((each) => textOfBinding(each) !== text),
+          known,
+        ])
         // The binding may have reached the next queue of that name, where it leads nowhere.
         const { id } = this.#options.queues.get(tenant, queue.name) ?? queue
         if (id !== queue.id) return undefined

@@ -13,7 +13,7 @@ export interface QueueLifetime {
   readonly exclusiveTo: string | undefined
   /** It goes when its last consumer has gone; not before there was one. */
   readonly untilUnused: boolean
-  /** With `untilUnused`: a consumer that ends without being cancelled may come again, and is waited for a while. */
+  /** With `untilUnused`: a consumer that ends without being cancelled may come again, and is waited for a while. The first one is waited for no longer. */
   readonly awaitsLost?: boolean
   /** It goes when it was not used for so long, ms: no consumer, no receive, no declaration; undefined never. */
   readonly idleMs: number | undefined

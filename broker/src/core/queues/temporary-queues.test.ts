@@ -203,14 +203,26 @@ describe.each(['a', 'b'])('a queue with a lifetime at %s', (owner) => {
   test('keeps routes to exchanges, which every broker knows', async () => {
     const name = nameAt(owner)
     await a.queues.client.create(name, { lifetime: FOREVER })
+    const destination = { kind: 'queue', name } as const
+    const binding = (routingKey: string) => ({
+      source: 'amq.topic',
+      destination,
+      routingKey,
+      arguments: {},
+    })
+    const keys = () =>
+      b.exchanges
+        .bindings()
+        .map(({ routingKey }) => routingKey)
+        .sort()
     const heard: string[] = []
     cluster.queueTable.observe((key) => heard.push(key))
-    await b.queues.client.changeRoutes(name, { added: ['one', 'two'] })
-    await a.queues.client.changeRoutes(name, { added: ['two', 'three'], removed: ['one'] })
-    expect(b.queues.client.get(name)?.routes).toEqual(['two', 'three'])
-    expect(heard).toEqual([name, name])
+    for (const key of ['1', '2', '2', '3']) await b.exchanges.bind(binding(key))
+    await a.exchanges.unbind(binding('1'))
+    expect(keys()).toEqual(['2', '3'])
+    expect(heard).toEqual([name, name, name, name])
     await cluster.own(shardOfQueue(name), owner)
-    expect(b.queues.client.get(name)?.routes).toEqual(['two', 'three'])
+    expect(keys()).toEqual(['2', '3'])
   })
 
   test('gives way to one of the same name that stays', async () => {
@@ -279,12 +291,15 @@ test('a consumer of a queue that has gone takes no messages of the next one of t
 
 test('a binding that is left of the queue before does not stand in for that of the next one', async () => {
   const destination = { kind: 'queue', name: nameAt('b') } as const
+  let added: readonly string[] = []
   for (let made = 0; made < 2; made++) {
     await a.queues.client.delete(destination.name)
     await a.queues.client.create(destination.name, { lifetime: UNUSED })
-    // This cluster keeps bindings by name, as an owner does that gets one late.
+    // The owner gets the binding of the queue before late.
+    await a.queues.client.changeRoutes(destination.name, { added })
     void a.exchanges.bind({ source: 'amq.topic', destination, routingKey: 't', arguments: {} })
     await cluster.clock.advance(100)
+    added = a.queues.client.get(destination.name)?.routes ?? []
   }
   const request = { exchange: 'amq.topic', routingKeys: ['t'], headers: () => ({}) }
   expect(a.exchanges.route(request)?.queues).toHaveLength(1)
