@@ -1,6 +1,7 @@
 // Clients of both versions of AMQP whose queue gets another owner, which hears of them late.
 
 import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { BrokerError } from './core/errors.ts'
 import { AmqpBench } from './testing/amqp-fixtures.ts'
 import { Amqp10Bench, messageOf } from './testing/amqp10-fixtures.ts'
 import { ConsumerProbe, sendTo } from './testing/consumer-probe.ts'
@@ -128,3 +129,17 @@ describe('a shared subscription that is not durable', () => {
     expect(staying.take('detach')).toEqual([])
   })
 })
+
+test.each(['bind', 'consume'])(
+  'a subscription goes with a link that has failed to %s',
+  async (step) => {
+    const failure = new BrokerError('UNAVAILABLE', 'the owner does not answer')
+    if (step === 'bind') vi.spyOn(far.queues.client, 'changeRoutes').mockRejectedValue(failure)
+    else vi.spyOn(far.queues.consuming, 'consume').mockRejectedValue(failure)
+    const client = await clientAt(far)
+    await client.receiver(0, { address: text('t'), capabilities: ['topic'] })
+    await cluster.clock.advance(100)
+    expect(client.take('detach')).toHaveLength(1)
+    expect(temporaryQueues()).toEqual([])
+  },
+)

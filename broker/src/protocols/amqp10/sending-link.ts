@@ -70,11 +70,14 @@ export class SendingLink extends Link implements DeliveringLink {
   }
 
   protected async open(): Promise<Omit<CompositeOf<'attach'>, 'name'>> {
-    const { clock } = this.session.endpoint.services
+    const { endpoint } = this.session
+    const { clock } = endpoint.services
     for (let tries = 1; ; tries++) {
       try {
         return await this.#open()
       } catch (error) {
+        // A link that is refused is never ended, and its queue would fill for as long as the connection lasts.
+        if (this.#resolved?.ends === 'with-the-link') void endpoint.deleteOwn(this.#resolved.queue)
         // The last consumer of a subscription has taken it along meanwhile: this one begins it anew.
         const isMissed = error instanceof BrokerError && error.code === 'NOT_FOUND'
         if (!isMissed || !endsUnused(this.attach) || tries === OPEN_TRIES_MAX) throw error

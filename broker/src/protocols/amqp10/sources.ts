@@ -192,7 +192,10 @@ async function subscription(endpoint: Endpoint, wanted: Wanted): Promise<Resolve
   if (!isShared && !isDurable) {
     const queue = `amq.sub-${endpoint.services.newName()}`
     await makeOwnQueue(endpoint, queue, { selector: selector || undefined })
-    await bind(endpoint, queue, kept)
+    await bind(endpoint, queue, kept).catch((error: unknown) => {
+      void endpoint.deleteOwn(queue)
+      throw error
+    })
     return { ...what, queue, ends: 'with-the-link' }
   }
   const how = { isShared, isGlobal, isDurable }
