@@ -143,3 +143,27 @@ test.each(['bind', 'consume'])(
     expect(temporaryQueues()).toEqual([])
   },
 )
+
+test.each([0, 40_000])(
+  'a client id is freed though its owner dies over that, and the next comes after %i ms',
+  async (gapMs) => {
+    const bench = await benchAt(far)
+    const client = await bench.client('c', {
+      desiredCapabilities: ['sole-connection-for-container'],
+    })
+    await cluster.clock.advance(100)
+    expect(temporaryQueues()).toHaveLength(1)
+    stall()
+    client.stream.destroy()
+    await cluster.clock.advance(100)
+    if (gapMs === 0) {
+      // The answer is lost, so the same owner is asked again.
+      await cluster.cut('far', 'owner')
+      await cluster.cut('far', 'owner', false)
+      await cluster.clock.advance(1_000)
+    }
+    await crash(gapMs)
+    await cluster.clock.advance(10_000)
+    expect(temporaryQueues()).toEqual([])
+  },
+)

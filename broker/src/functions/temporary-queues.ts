@@ -108,10 +108,11 @@ export class TemporaryQueues {
 
   /** Does the same as `declare`. False: there is none. */
   async delete(key: string, id: number): Promise<boolean> {
-    if (this.#queues.get(key)?.queue.id !== id) return false
-    this.#remove(key)
+    const isThere = this.#queues.get(key)?.queue.id === id
+    if (isThere) this.#remove(key)
+    // A request that is repeated waits too: the first one may not have been stored yet.
     await this.#told(undefined)
-    return true
+    return isThere
   }
 
   /** Does the same as `declare`. Rejects with BrokerError NOT_FOUND, too. */

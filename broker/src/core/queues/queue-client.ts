@@ -169,17 +169,22 @@ export class QueueClient implements Queues, QueueRoutes {
   }
 
   delete(name: string, tenant = DEFAULT_TENANT, id = this.get(name, tenant)?.id): Promise<boolean> {
+    // An owner announces a deletion before it has stored it, and the next owner may have the queue again.
+    if (id !== undefined && this.get(name, tenant) === undefined && this.#options.isComplete())
+      return this.#deleteAtOwner({ tenant, name, id })
     return this.#insist({ tenant, name }, async () => {
       const known = this.get(name, tenant)
       if (known === undefined && this.#options.isComplete()) return false
       if (known === undefined) throw this.#missing(name)
       if (known.id !== id) return true
-      if (known.lifetime !== undefined) {
-        const reply = await this.#define(known, { kind: 'delete', id: known.id })
-        return reply.kind === 'done' && reply.existed
-      }
+      if (known.lifetime !== undefined) return this.#deleteAtOwner(known)
       return (await this.#options.definitions.remove(known)) === undefined ? undefined : true
     })
+  }
+
+  async #deleteAtOwner(queue: Pick<KnownQueue, 'tenant' | 'name' | 'id'>): Promise<boolean> {
+    const reply = await this.#define(queue, { kind: 'delete', id: queue.id })
+    return reply.kind === 'done' && reply.existed
   }
 
   async ask(name: string, request: QueueRequest, options: AskOptions = {}): Promise<QueueReply> {

@@ -18,17 +18,18 @@ const RETRY_MS = 5_000
 export async function deleteExclusive(
   { name, tenant, services }: Connection,
   queue: string,
-  isRepeat = false,
+  before?: { readonly id: number | undefined },
 ): Promise<void> {
   const { queues, clock, log } = services
   const known = queues.get(queue, tenant)
   // The queue may have gone by itself, and somebody else may have taken its name.
   if (known !== undefined && known.lifetime?.exclusiveTo !== name) return
+  const id = known?.id ?? before?.id
   try {
-    await queues.delete(queue, tenant)
+    await queues.delete(queue, tenant, id)
   } catch (err) {
     const fields = { errId: 'AMQP_QUEUE_LEFT', queue, err }
-    if (!isRepeat) log.warn(fields, 'an exclusive queue could not be deleted yet')
-    clock.after(RETRY_MS, () => void deleteExclusive({ name, tenant, services }, queue, true))
+    if (before === undefined) log.warn(fields, 'an exclusive queue could not be deleted yet')
+    clock.after(RETRY_MS, () => void deleteExclusive({ name, tenant, services }, queue, { id }))
   }
 }
