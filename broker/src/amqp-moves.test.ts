@@ -2,6 +2,7 @@
 
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { BrokerError } from './core/errors.ts'
+import type { CompositeOf } from './protocols/amqp10/packets.ts'
 import { AmqpBench } from './testing/amqp-fixtures.ts'
 import { Amqp10Bench, messageOf } from './testing/amqp10-fixtures.ts'
 import { ConsumerProbe, sendTo } from './testing/consumer-probe.ts'
@@ -167,3 +168,45 @@ test.each([0, 40_000])(
     expect(temporaryQueues()).toEqual([])
   },
 )
+
+describe('a client that comes again while its broker of before cannot reach the owner', () => {
+  const address = text(queue)
+  const RECEIVER = { role: true, source: { name: 'source', address, timeout: 10 } } as const
+  const NO_STATE = { type: 'null', value: null } as const
+
+  /** `tags` name the deliveries that it resumes. */
+  async function attach(node: CoreNode, link: Partial<CompositeOf<'attach'>>, ...tags: Buffer[]) {
+    await cluster.clock.advance(1)
+    const client = await clientAt(node)
+    const value = tags.map((tag) => [{ type: 'binary', value: tag }, NO_STATE] as const)
+    client.send({
+      ...link,
+      name: 'attach',
+      linkName: 'l',
+      handle: 0,
+      unsettled: { type: 'map', value },
+    })
+    if (link.role) client.flow(0, { deliveryCount: 0, linkCredit: 9 })
+    await cluster.clock.advance(1)
+    return client
+  }
+
+  async function heal(): Promise<void> {
+    await cluster.cut('far', 'owner', false)
+    await cluster.clock.advance(15_000)
+  }
+
+  test('keeps its link and its deliveries when the attach that it has given up is done', async () => {
+    const first = await attach(far, RECEIVER)
+    const tags = first.take('transfer').flatMap(({ deliveryTag }) => deliveryTag ?? [])
+    first.stream.destroy()
+    await cluster.clock.advance(1)
+    await cluster.cut('far', 'owner')
+    const givenUp = await attach(far, RECEIVER, ...tags)
+    givenUp.stream.destroy()
+    const last = await attach(next, RECEIVER, ...tags)
+    await heal()
+    expect(last.take('detach')).toEqual([])
+    expect(last.take('transfer')).toMatchObject([{ resume: true }, { resume: true }])
+  })
+})

@@ -221,7 +221,7 @@ export class ReceivingLink extends TakingLink {
     if (target?.name !== 'target')
       throw new Amqp10Error('amqp:invalid-field', 'a target is missing')
     this.#target = await resolveTarget(endpoint, target)
-    stealFromOthers(endpoint, this.attach, false)
+    stealFromOthers(this, this.attach, false)
     const isResumable = this.#isSecond || (target.timeout ?? 0) > 0
     this.#repeated = new RepeatedMessages(endpoint.containerId, this.attach, isResumable)
     return {

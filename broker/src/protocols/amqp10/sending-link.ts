@@ -98,14 +98,15 @@ export class SendingLink extends Link implements DeliveringLink {
     if (mayResume && source?.name === 'source') {
       this.#keptMs = keptMsOf(source)
       const resumed = await resumeDeliveries(endpoint, resolved.queue, unsettled)
-      this.#resumed = [...resumed]
-      this.#unsettled = resumed.length
+      // A link that has gone meanwhile would give back what the client's next link has.
+      if (!this.isGone) this.#resumed = [...resumed]
+      this.#unsettled = this.#resumed.length
     }
     if (!resolved.isLookup) await this.#consume(resolved)
     const { terminus } = resolved
     const isShared = terminus.capabilities?.includes('shared') === true
     const isSubscription = resolved.ends === 'when-closed' && !resolved.isLookup && !isShared
-    stealFromOthers(endpoint, this.attach, isSubscription)
+    stealFromOthers(this, this.attach, isSubscription)
     const timeout = this.#keptMs / 1_000
     const mode = this.#isSettled ? SndSettleMode.settled : SndSettleMode.unsettled
     return {

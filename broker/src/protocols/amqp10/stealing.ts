@@ -7,6 +7,7 @@ import type { Message, Subscriber } from '../../core/message.ts'
 import { neutral } from '../../core/message-mappings.ts'
 import { qualified } from '../../core/tenants.ts'
 import type { Endpoint } from './endpoint.ts'
+import type { Link } from './link.ts'
 import { asBuffer } from './mapping.ts'
 import type { CompositeOf } from './packets.ts'
 
@@ -23,7 +24,7 @@ interface Theft {
   readonly connection: string
   readonly link: string
   readonly role: boolean
-  /** Wall clock, ms. The news may be late, and must not end a link that has come since. */
+  /** The wall clock when the thief's attach came, ms. Its owner and the news may be late, and it must not end a link that has come since. */
   readonly atMs: number
 }
 
@@ -32,14 +33,13 @@ const THEFTS = qualified('', 'amqp10/stolen')
 
 /** `isSubscription`: the link is that of a durable subscription which is not shared. */
 export function stealFromOthers(
-  endpoint: Endpoint,
+  { session: { endpoint }, sinceMs: atMs }: Link,
   { linkName = '', role = false, unsettled }: CompositeOf<'attach'>,
   isSubscription: boolean,
 ): void {
   const isResumed = unsettled?.type === 'map' && unsettled.value.length > 0
   if (endpoint.isSole || !(isResumed || isSubscription)) return
   const { services, tenant, user, containerId, name: connection } = endpoint
-  const atMs = services.clock.wallMs()
   const theft: Theft = { tenant, user, containerId, connection, link: linkName, role, atMs }
   services.live.publish(
     {
