@@ -196,6 +196,29 @@ describe('a client that comes again while its broker of before cannot reach the 
     await cluster.clock.advance(15_000)
   }
 
+  test('has a message stored once whose repetition arrives first, and may send its like later', async () => {
+    const link = { role: false, rcvSettleMode: 1, target: { name: 'target', address } } as const
+    const transfer = {
+      name: 'transfer',
+      handle: 0,
+      deliveryId: 0,
+      deliveryTag: Buffer.of(1),
+    } as const
+    const message = messageOf('m', { name: 'properties', messageId: text('id') })
+    const figures = () => next.queues.client.ask(queue, { kind: 'figures' })
+    const first = await attach(far, link)
+    await cluster.cut('far', 'owner')
+    first.send(transfer, message)
+    const second = await attach(next, link, transfer.deliveryTag)
+    second.send(transfer, message)
+    await cluster.clock.advance(1)
+    await heal()
+    expect(await figures()).toMatchObject({ figures: { ready: 3 } })
+    second.send({ ...transfer, deliveryId: 1 }, message)
+    await cluster.clock.advance(1)
+    expect(await figures()).toMatchObject({ figures: { ready: 4 } })
+  })
+
   test('keeps its link and its deliveries when the attach that it has given up is done', async () => {
     const first = await attach(far, RECEIVER)
     const tags = first.take('transfer').flatMap(({ deliveryTag }) => deliveryTag ?? [])

@@ -14,6 +14,8 @@ export interface SeenMessage {
   readonly sequence: number
   /** The `sentAt` of its key; older brokers do not say. */
   readonly sentAt?: string | undefined
+  /** The `repeatedAtMs` of its key; older brokers do not say. */
+  readonly repeatedAtMs?: number | undefined
 }
 
 /** Moves between queues are told apart for this long: a move whose outcome is unknown is repeated before. */
@@ -28,8 +30,10 @@ interface Key {
   readonly id: string
   /** How long it is remembered. */
   readonly ms: number
-  /** It is sent for the first time, whatever was seen before. */
-  readonly isFirst?: boolean
+  /** A broker got it then for the first time. Wall clock, ms. */
+  readonly firstAtMs?: number
+  /** A broker got it then, and it may have been a repetition. Wall clock, ms. */
+  readonly repeatedAtMs?: number
   /** A queue that has lost its data gives the same names again, and this tells its new messages from the old. */
   readonly sentAt?: string | undefined
 }
@@ -41,7 +45,7 @@ export function deduplicationKey(policy: Policy, record: NewRecord): Key | undef
     return {
       id: `m${bounded(move.slice(FIRST_TIME.length))}`,
       ms: MOVES_REMEMBERED_MS,
-      isFirst: true,
+      firstAtMs: record.timestamp,
     }
   }
   if (move !== undefined) {
@@ -49,6 +53,7 @@ export function deduplicationKey(policy: Policy, record: NewRecord): Key | undef
       id: `m${bounded(move)}`,
       ms: MOVES_REMEMBERED_MS,
       sentAt: textHeader(record, HEADER.sentAt),
+      repeatedAtMs: record.timestamp,
     }
   }
   if (policy.deduplicationMs === 0) return undefined
@@ -61,6 +66,12 @@ export function deduplicationKey(policy: Policy, record: NewRecord): Key | undef
       .digest('hex')
   const group = policy.deduplicationScope === 'group' ? textHeader(record, HEADER.group) : ''
   return { id: `d${bounded(group ?? '')}\0${bounded(id)}`, ms: policy.deduplicationMs }
+}
+
+/** A message that is sent for the first time was seen only if its own repetition has passed it, by another broker. */
+export function isSeenAs({ firstAtMs, sentAt }: Key, seen: SeenMessage): boolean {
+  if (firstAtMs !== undefined) return firstAtMs < (seen.repeatedAtMs ?? 0)
+  return seen.sentAt === undefined || seen.sentAt === sentAt
 }
 
 /** One key for all the messages that a transaction sends to a queue: they are stored together. */

@@ -40,7 +40,7 @@ import type { Stamp } from '../core/queues/stamps.ts'
 import type { AppendOutcome, CommitOutcome } from '../core/shard-writer.ts'
 import { utf8 } from '../core/text-bytes.ts'
 import type { Consumer } from './consumer.ts'
-import { deduplicationKey, transactionKey } from './deduplication.ts'
+import { deduplicationKey, isSeenAs, transactionKey } from './deduplication.ts'
 import { type Departed, Departures, type Forward, type RouteLetter } from './departures.ts'
 import { AHEAD_MS, AHEAD_MS_MAX, TOGETHER_MS } from './due-time.ts'
 import { compareEntries, Entry, type LeavingReason } from './entry.ts'
@@ -536,16 +536,14 @@ export class Queue {
     const { policy, nowMs } = store
     if (!store.wants(record)) return UNWANTED
     const key = deduplicationKey(policy, record)
-    const isKnown = key !== undefined && key.isFirst !== true
-    const before = isKnown ? store.deduplication.find(key.id, nowMs) : undefined
-    if (before !== undefined && (before.sentAt === undefined || before.sentAt === key?.sentAt)) {
+    const before = key && store.deduplication.find(key.id, nowMs)
+    if (key !== undefined && before !== undefined && isSeenAs(key, before)) {
       const { untilMs, ...seen } = before
       // A dead letter is repeated for as long as another of its queues is full.
-      if (key !== undefined && headerOf(record, HEADER.movedFrom) && untilMs < nowMs + key.ms / 2) {
+      if (headerOf(record, HEADER.movedFrom) && untilMs < nowMs + key.ms / 2) {
         store.write(store.deduplication.remember(key.id, seen, nowMs + key.ms))
       }
-      const { sentAt: _, ...first } = seen
-      return { kind: 'duplicate', ...first }
+      return { kind: 'duplicate', messageId: seen.messageId, sequence: seen.sequence }
     }
     const verdict = this.#admission(policy, record)
     if (verdict === 'reject' && !isPromised) return { kind: 'full' }
@@ -554,7 +552,8 @@ export class Queue {
     const messageId = own ?? `${this.id}-${sequence}`
     // A transaction is remembered as a whole, not by the names that older brokers give its messages.
     if (key !== undefined && !(isPromised && headerOf(record, HEADER.movedFrom))) {
-      const seen = { messageId: bounded(messageId), sequence, sentAt: key.sentAt }
+      const { sentAt, repeatedAtMs } = key
+      const seen = { messageId: bounded(messageId), sequence, sentAt, repeatedAtMs }
       store.write(store.deduplication.remember(key.id, seen, nowMs + key.ms))
     }
     const named =

@@ -40,7 +40,7 @@ export const HEADER = {
  */
 export const PUBLISHER_PROPERTY = 'JMS_Robust_ClientID'
 
-/** A token that begins so is for a repetition to come: the message itself is none, whatever was seen before. */
+/** A token that begins so is for a repetition to come: the message itself is none, whatever was sent before it. */
 export const FIRST_TIME = '+'
 
 type WithHeaders = Pick<NewRecord, 'headers'>
