@@ -145,29 +145,20 @@ test.each(['bind', 'consume'])(
   },
 )
 
-test.each([0, 40_000])(
-  'a client id is freed though its owner dies over that, and the next comes after %i ms',
-  async (gapMs) => {
-    const bench = await benchAt(far)
-    const client = await bench.client('c', {
-      desiredCapabilities: ['sole-connection-for-container'],
-    })
-    await cluster.clock.advance(100)
-    expect(temporaryQueues()).toHaveLength(1)
-    stall()
-    client.stream.destroy()
-    await cluster.clock.advance(100)
-    if (gapMs === 0) {
-      // The answer is lost, so the same owner is asked again.
-      await cluster.cut('far', 'owner')
-      await cluster.cut('far', 'owner', false)
-      await cluster.clock.advance(1_000)
-    }
-    await crash(gapMs)
-    await cluster.clock.advance(10_000)
-    expect(temporaryQueues()).toEqual([])
-  },
-)
+test('a client id is freed though its owner dies over that, and the next comes late', async () => {
+  const bench = await benchAt(far)
+  const client = await bench.client('c', {
+    desiredCapabilities: ['sole-connection-for-container'],
+  })
+  await cluster.clock.advance(100)
+  expect(temporaryQueues()).toHaveLength(1)
+  stall()
+  client.stream.destroy()
+  await cluster.clock.advance(100)
+  await crash(40_000)
+  await cluster.clock.advance(10_000)
+  expect(temporaryQueues()).toEqual([])
+})
 
 describe('a client that comes again while its broker of before cannot reach the owner', () => {
   const address = text(queue)
@@ -232,4 +223,15 @@ describe('a client that comes again while its broker of before cannot reach the 
     expect(last.take('detach')).toEqual([])
     expect(last.take('transfer')).toMatchObject([{ resume: true }, { resume: true }])
   })
+})
+
+test('a deletion that is repeated holds though the owner has not stored the first one', async () => {
+  const lifetime = { exclusiveTo: undefined, untilUnused: false, idleMs: undefined }
+  const { name, tenant, id } = (await far.queues.client.create('own', { lifetime })).queue
+  stall()
+  for (const { queues } of [far, next]) void queues.client.delete(name, tenant, id)
+  await cluster.clock.advance(100)
+  await cluster.kill('far')
+  await crash()
+  expect(temporaryQueues()).toEqual([])
 })
