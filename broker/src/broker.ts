@@ -405,7 +405,7 @@ function assembleCluster(parts: Parts): Cluster {
     publish: (will, givesUp) => publishWill(replying, will, givesUp),
     losses,
     leaveGroups: (to, filters) => messaging.leaveGroups(to, filters),
-    functions: functionsOf(services, { ...asked, queues, transactions, topics, mesh }),
+    functions: functionsOf(services, { ...asked, queues, transactions, topics, mesh, metadata }),
     announce: (shard, epoch, change) => mesh.announceShard(shard, epoch, change),
     onChange: () => {
       ownersChanged()
@@ -435,11 +435,12 @@ interface ComposedFunctions {
   readonly topics: Topics
   readonly messaging: () => Messaging
   readonly mesh: PeerMesh
+  readonly metadata: MetadataCache
 }
 
 function functionsOf(
   services: ClientServices,
-  { queues, transactions, mesh, topics, messaging }: ComposedFunctions,
+  { queues, transactions, mesh, topics, messaging, metadata }: ComposedFunctions,
 ): ShardFunctions {
   const { mappings } = services
   const everyoneSpeaks = (version: number): boolean => mesh.everyoneSpeaks(version)
@@ -449,7 +450,7 @@ function functionsOf(
     schedule: (parts) =>
       new Scheduled({
         ...parts,
-        publish: (message) => publishDue({ messaging: messaging(), topics }, message),
+        publish: (message) => publishDue({ messaging: messaging(), topics, metadata }, message),
       }),
     queues: (parts) => queues.host(parts),
     transactions: (parts) => transactions.host(parts),

@@ -1,15 +1,18 @@
 import { createMemoryStorage, openRecordBatch } from '@robust/storage-adapters'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { DEFAULT_LOG_POLICY } from './core/logs/log-policy.ts'
 import type { Message } from './core/message.ts'
 import { MessageMappings } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
 import { fromRecord, toRecord } from './core/record.ts'
 import { partitionOf, type Topic } from './core/topics/topic.ts'
-import type { Topics } from './core/topics/topics.ts'
+import { Topics } from './core/topics/topics.ts'
 import { dueRecord, publishDue } from './due-records.ts'
 import { recordInTopic } from './fan-out.ts'
 import { CoreCluster } from './testing/core-cluster.ts'
+import { settle } from './testing/virtual-clock.ts'
+
+const metadata = { reached: () => Promise.resolve() }
 
 test('a record that falls due is kept with its token and the time of then, however often that is tried', async () => {
   const topic = { id: 'id-1', address: 'orders' } as Topic
@@ -18,6 +21,7 @@ test('a record that falls due is kept with its token and the time of then, howev
   const waiting = dueRecord({ topic, partition: 3 }, record)
   const kept: [partition: number, message: Message][] = []
   const parts = {
+    metadata,
     messaging: {
       keep: async (_: Topic, partition: number, due: Message) => void kept.push([partition, due]),
     } as Messaging,
@@ -46,7 +50,7 @@ test('a record that is sent again, also to a new owner, is in its partition once
   const stored = () => ({ ...toRecord(dueRecord({ topic, partition: 0 }, record)), offset: 0 })
   const [one, twin] = [stored(), stored()]
   const send = (waiting: typeof one) =>
-    publishDue({ messaging, topics: cluster.topics }, fromRecord(waiting).message)
+    publishDue({ messaging, metadata, topics: cluster.topics }, fromRecord(waiting).message)
   for (const waiting of [one, twin, one]) await send(waiting)
   await cluster.kill('b')
   await cluster.own(0, 'a')
@@ -54,4 +58,22 @@ test('a record that is sent again, also to a new owner, is in its partition once
   const read = { ...partitionOf(topic, 0, 1), fromOffset: 0, bytesMax: 10_000 }
   const { batches } = await cluster.storage.read(read)
   expect(batches.flatMap(openRecordBatch)).toHaveLength(2)
+})
+
+test.each([
+  ['kept if this broker hears of the topic late', 1],
+  ['dropped if the topic was deleted', 0],
+])('a record of an unknown topic is %s', async (_, kept) => {
+  const names = { tenant: 'default', name: 'orders', id: '7', address: 'orders' }
+  const topic: Topic = { ...names, partitions: 1, capture: [], policy: DEFAULT_LOG_POLICY }
+  const topics = new Topics(() => undefined)
+  const reached = async (index: number) => {
+    await settle()
+    if (index >= 7 && kept > 0) topics.set(topic)
+  }
+  const messaging = { keep: vi.fn() } as unknown as Messaging
+  const record = { timestamp: 1_000, key: null, value: Buffer.from('v'), headers: [] }
+  const due = dueRecord({ topic, partition: 0 }, record)
+  await publishDue({ messaging, topics, metadata: { reached } }, due)
+  expect(messaging.keep).toHaveBeenCalledTimes(kept)
 })

@@ -4,6 +4,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { NewRecord } from '@robust/storage-adapters'
+import type { MetadataCache } from './cluster/metadata-cache.ts'
 import { type Message, MOVE_TOKEN } from './core/message.ts'
 import { verbatimAt } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
@@ -15,6 +16,12 @@ import { messageWith } from './fan-out.ts'
 interface Place {
   readonly topic: Topic
   readonly partition: number
+}
+
+interface DueParts {
+  readonly messaging: Messaging
+  readonly topics: Topics
+  readonly metadata: Pick<MetadataCache, 'reached'>
 }
 
 const PREFIX = '$SYS/due/'
@@ -35,7 +42,7 @@ export function dueRecord(place: Place, record: NewRecord): Message {
 
 /** Resolves when a message whose time has come is with everyone who may have it. */
 export async function publishDue(
-  { messaging, topics }: { readonly messaging: Messaging; readonly topics: Topics },
+  { messaging, topics, metadata }: DueParts,
   message: Message,
 ): Promise<void> {
   if (!message.address.startsWith(PREFIX)) {
@@ -43,6 +50,8 @@ export async function publishDue(
     return
   }
   const [id = '', partition = '0'] = message.address.slice(PREFIX.length).split('/')
+  // This broker may not have heard of a new topic yet. An id is the index of the change that made the topic.
+  if (topics.byId(id) === undefined) await metadata.reached(Number(id))
   const topic = topics.byId(id)
   const content = verbatimAt(message, message.timestampMs)
   // The topic was deleted.
