@@ -18,17 +18,22 @@ export function levelMs(level: number): number {
   return LEVELS_MS[Math.min(level, LEVELS_MS.length) - 1] ?? 0
 }
 
-/** Wall clock, ms; undefined: at once. */
+/**
+ * Wall clock, ms; undefined: at once. A message that is sent again still has the properties of its first delay, so they have
+ * the same ranks as at Apache's broker.
+ */
 export function dueAt(properties: Properties, nowMs: number): number | undefined {
+  let atMs: number | undefined
+  let delayMs: number | undefined
   for (const [name, value] of properties) {
     const number = Number(value)
     if (!Number.isFinite(number) || value === '') continue
-    if (name === PROPERTY.deliverMs) return timeOf(number)
-    if (name === PROPERTY.delayMs) return timeOf(nowMs + number)
-    if (name === PROPERTY.delaySeconds) return timeOf(nowMs + number * SECOND)
     if (name === PROPERTY.delayLevel && number > 0) return nowMs + levelMs(Math.floor(number))
+    if (name === PROPERTY.delaySeconds) delayMs = number * SECOND
+    if (name === PROPERTY.delayMs) delayMs ??= number
+    if (name === PROPERTY.deliverMs) atMs ??= timeOf(number)
   }
-  return undefined
+  return delayMs === undefined ? atMs : timeOf(nowMs + delayMs)
 }
 
 function timeOf(ms: number): number {

@@ -131,6 +131,16 @@ describe('messages', () => {
     await send('past', { properties: { TIMER_DELIVER_MS: '1' } })
     expect((await pull()).bodies).toEqual(['past'])
   })
+
+  test.each([
+    { TIMER_DELAY_SEC: '86400', DELAY: '3' },
+    { TIMER_DELIVER_MS: '1', DELAY: '3' },
+    { TIMER_DELIVER_MS: '1', TIMER_DELAY_MS: '10000', DELAY: '0' },
+    { TIMER_DELAY_MS: '5', TIMER_DELAY_SEC: '10' },
+  ])('go by a level before a delay, and by a delay before a time: %o', async (properties) => {
+    await send('again', { properties })
+    expect(bench.later[0]?.dueAtMs).toBe(bench.logs.clock.wallMs() + 10_000)
+  })
 })
 
 describe('pull', () => {
