@@ -88,3 +88,25 @@ test('an owner of the version before frees what reaches nobody, and the answer d
   await after(Promise.resolve())
   expect((await countsOfRest()).toSorted()).toEqual([1, 1, 2])
 })
+
+test.each([
+  { owners: 2, groups: ['g'] },
+  { owners: 1, groups: ['g', 'h'] },
+])('every queue is read while the others have a backlog: %o', async ({ owners, groups }) => {
+  bench.topic('busy', 4)
+  const topic = bench.topics.get('default', 'busy') as Topic
+  const ownerOf = (_: Topic, partition: number) => ({ node: `b${partition % owners}`, epoch: 1 })
+  vi.spyOn(bench.services.topics, 'owner').mockImplementation(ownerOf)
+  for (const at of [0, 1, 2, 3]) {
+    const log = await bench.logs.log(`topic/${topic.id}/${at}`)
+    await bench.logs.append(log, batchOf(Array(16).fill('=x')))
+  }
+  const read = new Set<string>()
+  for (let round = 0; round < 16; round++) {
+    for (const group of groups) {
+      const [one] = await after(receive(bench.services, wanted({ topic, group, messagesMax: 1 })))
+      read.add(`${group} ${one?.partition}`)
+    }
+  }
+  expect(read.size).toBe(4 * groups.length)
+})

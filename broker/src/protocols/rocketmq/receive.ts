@@ -9,6 +9,7 @@ import { liteGroupOf } from './shards/lite-groups.ts'
 import { countInAnswer, watch } from './shards/partitions.ts'
 import type { PopAsked, Popped } from './shards/pops.ts'
 import { hasPriorities, queueOfLite } from './topic-types.ts'
+import { turns } from './turns.ts'
 
 export interface Received extends Popped {
   /** The message as clients over Remoting take it. */
@@ -241,21 +242,18 @@ function byPriority({ topics }: Services, topic: Topic): readonly (readonly numb
   return found
 }
 
-let first = 0
+const firstOfQueues = turns(2)
 
-/** Partitions of each broker together, those of another one first each time. */
+/** Partitions of each broker together, from another one on each time. */
 function byOwner({ topics }: Services, topic: Topic): readonly (readonly number[])[] {
   const owners = new Map<string, number[]>()
-  for (let partition = 0; partition < topic.partitions; partition++) {
+  const first = firstOfQueues(topic.partitions)
+  for (let step = 0; step < topic.partitions; step++) {
+    const partition = (first + step) % topic.partitions
     const owner = topics.owner(topic, partition)?.node ?? ''
     const partitions = owners.get(owner)
     if (partitions === undefined) owners.set(owner, [partition])
     else partitions.push(partition)
   }
-  const all = [...owners.values()]
-  const at = first++ % all.length
-  return [...all.slice(at), ...all.slice(0, at)].map((partitions) => {
-    const from = first % partitions.length
-    return [...partitions.slice(from), ...partitions.slice(0, from)]
-  })
+  return [...owners.values()]
 }

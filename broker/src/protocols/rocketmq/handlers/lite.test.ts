@@ -92,6 +92,20 @@ test('messages stay free when the lease of the broker lapses while they are read
   expect(await pop()).toMatchObject({ offsets: ['0'], counts: '0' })
 })
 
+test('every lite topic is read while another has a backlog, and another group pops in turn', async () => {
+  await send(...'aaaaaabbbbbb')
+  await subscribe(['a', 'b'])
+  const read = new Set<string>()
+  for (let round = 0; round < 6; round++) {
+    const { queues, offsets, extraInfo } = await pop('1')
+    const liteTopic = String(queues[0]?.at(-1))
+    read.add(liteTopic)
+    await ask(REQUEST.ackMessage, { liteTopic, offset: offsets[0], extraInfo })
+    await ask(REQUEST.popLite, { consumerGroup: 'h' })
+  }
+  expect(read).toEqual(new Set('ab'))
+})
+
 test('a subscription begins where it is told to, and ends', async () => {
   await send('a', 'a', 'a', 'b')
   await subscribe(['a'], { offsetOption: { type: 'TAIL_N', value: 1 } })

@@ -6,6 +6,7 @@ import { BrokerError } from '../../../core/errors.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import type { PartitionLog, TopicLogs } from '../../../core/topics/topic-logs.ts'
 import { PARTIAL_POLL_MS } from '../limits.ts'
+import { turns } from '../turns.ts'
 import type { Answering } from './calls.ts'
 import { liteGroupOf } from './lite-groups.ts'
 import { LiteIndex } from './lite-index.ts'
@@ -83,7 +84,7 @@ interface LiteFound extends Found {
 
 export class LitePops implements Pick<Answering, keyof LitePopCalls> {
   readonly #options: LitePopsOptions
-  #turn = 0
+  readonly #firstOf = turns(3)
   readonly #indexes = new WeakMap<PartitionLog, LiteIndex>()
 
   constructor(options: LitePopsOptions) {
@@ -146,7 +147,7 @@ export class LitePops implements Pick<Answering, keyof LitePopCalls> {
       }
     }
     // Others come first the next time.
-    const first = this.#turn++ % Math.max(1, found.length)
+    const first = this.#firstOf(found.length)
     return [...found.slice(first), ...found.slice(0, first)]
   }
 
