@@ -77,3 +77,11 @@ test.each([
   await publishDue({ messaging, topics, metadata: { reached } }, due)
   expect(messaging.keep).toHaveBeenCalledTimes(kept)
 })
+
+test('a dead letter that is too large for producers waits under the token that it has', () => {
+  const headers = [['moved-from', Buffer.from('moved:8/1')]] as const
+  const place = { topic: { id: '8', address: '%DLQ%g' } as Topic, partition: 0 }
+  expect(dueRecord(place, { timestamp: 1, key: null, value: null, headers }).token).toBe(
+    'moved:8/1',
+  )
+})

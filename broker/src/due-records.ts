@@ -8,7 +8,7 @@ import type { MetadataCache } from './cluster/metadata-cache.ts'
 import { type Message, MOVE_TOKEN } from './core/message.ts'
 import { verbatimAt } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
-import { HEADER, withHeader } from './core/queues/headers.ts'
+import { HEADER, textHeader, withHeader } from './core/queues/headers.ts'
 import type { Topic } from './core/topics/topic.ts'
 import type { Topics } from './core/topics/topics.ts'
 import { messageWith } from './fan-out.ts'
@@ -35,7 +35,7 @@ export function dueAddress({ topic, partition }: Place): string {
 export function dueRecord(place: Place, record: NewRecord): Message {
   const { topic } = place
   // It is sent again when an owner dies. The partition tells that by the token, which its next owner finds in the record.
-  const token = `${MOVE_TOKEN}${randomUUID()}`
+  const token = textHeader(record, HEADER.movedFrom) ?? `${MOVE_TOKEN}${randomUUID()}`
   const named = withHeader(record, [HEADER.movedFrom, Buffer.from(token)])
   return { ...messageWith(topic, named), address: dueAddress(place), payload: NO_BYTES, token }
 }

@@ -152,6 +152,13 @@ interface Marks {
   readonly stamp?: Stamp | undefined
 }
 
+interface RecordTerms {
+  /** The record was acknowledged under an earlier policy, so the present one does not refuse it. */
+  readonly isPromised?: boolean
+  /** The offset is -1 if the log has had the token. */
+  readonly token?: string | undefined
+}
+
 const NO_MARKS: Marks = {}
 
 interface StoredState {
@@ -360,13 +367,12 @@ export class PartitionLog {
 
   /**
    * Appends a producer's record; those of a turn share a batch. Returns its offset, or why it is not taken. `done` runs
-   * when it is durable, or the shard is lost. `isPromised`: it was acknowledged under an earlier policy, so the present
-   * one does not refuse it.
+   * when it is durable, or the shard is lost.
    */
   appendRecord(
     record: NewRecord,
     done: (outcome: CommitOutcome) => void,
-    isPromised = false,
+    { isPromised, token }: RecordTerms = NO_MARKS,
   ): number | AppendFault {
     const { pressure, clock } = this.#options
     if (pressure.refuses()) return 'full'
@@ -378,8 +384,8 @@ export class PartitionLog {
       delayMs === 0
         ? done
         : (outcome: CommitOutcome): void => void clock.after(delayMs, () => done(outcome))
-    const offset = this.append(record, told)
-    this.#options.appended(this, offset)
+    const offset = this.append(record, told, token === undefined ? NO_MARKS : { token })
+    if (offset >= 0) this.#options.appended(this, offset)
     return offset
   }
 

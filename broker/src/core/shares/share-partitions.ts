@@ -55,6 +55,8 @@ export interface ShareOrigin {
 interface StoredShare extends StoredDeliveries {
   readonly groupId: string
   readonly resets: number
+  /** Owners of the version before leave it out. */
+  readonly round?: number
 }
 
 export interface SharePartitionsOptions {
@@ -63,8 +65,11 @@ export interface SharePartitionsOptions {
   readonly storage: StorageAdapter
   readonly clock: Clock
   readonly limits: (group: string) => DeliveryLimits
-  /** Resolves when dead letters are kept elsewhere, or dropped; is asked again when it rejects. */
-  readonly bury: (place: SharePlace, givenUp: readonly GivenUp[]) => Promise<void>
+  /**
+   * Resolves when dead letters are kept elsewhere, or dropped; is asked again when it rejects. The next owner names the same
+   * `round`, and a group that begins anew has another one.
+   */
+  readonly bury: (place: SharePlace, givenUp: readonly GivenUp[], round: number) => Promise<void>
   /** Whether the keeper of a lock is alive; absent: locks have none. */
   readonly isAlive?: (keeper: string) => boolean
   /** This broker is certainly a member: what it owns nobody else does. */
@@ -105,7 +110,8 @@ interface SharePartitionOptions {
   readonly hosted: HostedShard
   readonly key: string
   readonly clock: Clock
-  readonly bury: (givenUp: readonly GivenUp[]) => Promise<void>
+  readonly round: number
+  readonly bury: (givenUp: readonly GivenUp[], round: number) => Promise<void>
   readonly isAlive: SharePartitionsOptions['isAlive']
   readonly log: string
   /** The shard is owned here no more, or the topic is deleted. */
@@ -129,6 +135,7 @@ export class SharePartition {
   #wantsRoom = false
   #saved: Promise<boolean> | undefined
   #burying: Promise<void> | undefined
+  #round: number
   #writes = 0
   #isDropped = false
   /** When it was opened last, by the clock. */
@@ -139,13 +146,14 @@ export class SharePartition {
   readonly #leaveShard: () => void
 
   constructor(
-    { hosted, key, log, clock, bury, isAlive, onLost }: SharePartitionOptions,
+    { hosted, key, log, clock, round, bury, isAlive, onLost }: SharePartitionOptions,
     deliveries: Deliveries,
     origin: Omit<ShareOrigin, 'startOffset'>,
   ) {
     this.#hosted = hosted
     this.#key = key
     this.#clock = clock
+    this.#round = round
     this.#bury = bury
     this.#isAlive = isAlive
     this.deliveries = deliveries
@@ -200,7 +208,12 @@ export class SharePartition {
         this.#saved = undefined
         this.#watch()
         const { groupId, resets } = this.origin
-        const stored: StoredShare = { groupId, resets, ...this.deliveries.stored }
+        const stored: StoredShare = {
+          groupId,
+          resets,
+          round: this.#round,
+          ...this.deliveries.stored,
+        }
         const { writer } = this.#hosted
         if (!this.#isDropped) writer.put(this.#key, encodeJson(stored))
         writer.onCommit((outcome) => {
@@ -294,6 +307,7 @@ export class SharePartition {
   restart(start: number): Promise<boolean> {
     if (this.isLost) return Promise.resolve(false)
     this.deliveries.restart(start)
+    this.#round = Math.max(this.#round + 1, this.#clock.wallMs())
     this.#groups = new MessageGroups()
     const saved = this.save()
     this.#tell()
@@ -397,9 +411,10 @@ export class SharePartition {
   }
 
   async #buryAll(givenUp: readonly GivenUp[]): Promise<void> {
+    const round = this.#round
     while (!this.isLost) {
       try {
-        this.#burying = this.#bury(givenUp)
+        this.#burying = this.#bury(givenUp, round)
         await this.#burying
         this.deliveries.bury(givenUp)
         if (this.#letsNextGo) this.#tell()
@@ -547,9 +562,19 @@ export class SharePartitions {
     const { groupId, resets, startOffset } = origin
     const isKnown = stored !== undefined && isOf(stored, origin)
     const from = isKnown ? stored : { start: startOffset ?? (await beginAt()), runs: [] }
+    const round = (isKnown ? stored.round : undefined) ?? clock.wallMs()
     const onLost = () => void this.#forgetLost(key)
     const made = new SharePartition(
-      { hosted, key, log, clock, isAlive, onLost, bury: (givenUp) => bury(place, givenUp) },
+      {
+        hosted,
+        key,
+        log,
+        clock,
+        isAlive,
+        onLost,
+        round,
+        bury: (...given) => bury(place, ...given),
+      },
       new Deliveries(() => limits(place.group), from),
       { groupId, resets },
     )

@@ -1,4 +1,6 @@
 /** Dead letters of a group: messages that no member could handle, in a topic of the group's own. */
+import { randomUUID } from 'node:crypto'
+import { MOVE_TOKEN } from '../../core/message.ts'
 import type { Services } from './call.ts'
 import { appendError } from './errors.ts'
 import { TOPIC_CONFIG } from './limits.ts'
@@ -33,14 +35,16 @@ export async function keepIn(
   const sent: ReturnType<typeof sentOf>[] = []
   for (const letter of letters) {
     const properties = withProperties(letter.properties, { [PROPERTY.delayLevel]: '0' })
-    const content = { ...letter, properties }
+    // Two groups may give up the same message, and a queue that is bound to both their topics wants both letters.
+    const token = `${MOVE_TOKEN}${topic.id}/${letter.token ?? randomUUID()}`
+    const content = { ...letter, properties, token }
     // The letter was acknowledged once, so no limit for producers may refuse it. Records that are due meet none.
     if (faultIn({ ...place, contents: [content] }) === undefined) sent.push(sentOf(content))
     else await keepLater(place, toRecord(content, clock.wallMs()), clock.wallMs())
   }
   if (sent.length === 0) return
   const asked = { topic: topic.id, partition: 0, messages: sent.map(({ content }) => content) }
-  const how = { bytes: Buffer.concat(sent.map(({ body }) => body)), isOnce: true }
+  const how = { bytes: Buffer.concat(sent.map(({ body }) => body)) }
   const told = await calls.ask(topics.shardOf(topic, 0), ['append', asked], how)
   if ('fault' in told) throw appendError(told.fault)
 }

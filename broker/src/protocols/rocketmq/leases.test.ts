@@ -293,6 +293,65 @@ describe('a lease', () => {
   })
 })
 
+describe('a dead letter', () => {
+  const letters = async () => bodies(await take('x', { name: '%DLQ%g', group: 'others' }))
+
+  /** Storage keeps the next batch, and its owner does not live to hear of it. */
+  function dieAfterAppend(): void {
+    const { storage, writer } = bench.logs
+    const appended = vi.spyOn(writer, 'appendBatch')
+    const commit = storage.commit.bind(storage)
+    const committing = vi.spyOn(storage, 'commit').mockImplementation(async (...given) => {
+      if (appended.mock.calls.length === 0) return commit(...given)
+      committing.mockRestore()
+      return commit(...given).finally(() => bench.own())
+    })
+  }
+
+  test('is there once if the owner dies as soon as it is stored', async () => {
+    await send('bad')
+    const [received] = (await take('one')) as [Received]
+    dieAfterAppend()
+    const rejected = ack(received, 'one', 'reject')
+    await bench.logs.commit()
+    await bench.logs.clock.advance(1_000)
+    expect(await rejected).toBe(true)
+    expect(await letters()).toEqual(['bad'])
+  })
+
+  test('of a consumer that pulls is confirmed then, so that it does not send another', async () => {
+    const client = await bench.connect()
+    dieAfterAppend()
+    const last = { topic: '%RETRY%g', reconsumeTimes: '17' }
+    const opaque = client.send(REQUEST.sendMessage, last, Buffer.from('bad'))
+    await bench.logs.commit()
+    await bench.logs.clock.advance(1_000)
+    expect([client.answerTo(opaque)?.code, await letters()]).toEqual([0, ['bad']])
+  })
+
+  test('of an undecided transaction is there once then, too', async () => {
+    await send('half', 0, { sysFlag: SYS_FLAG.prepared, properties: [['PGROUP', 'p']] })
+    dieAfterAppend()
+    bench.services.halves.start()
+    for (let check = 0; check < 18; check++) await bench.logs.clock.advance(32_000)
+    bench.services.halves.stop()
+    expect(bodies(await take('x', { name: 'TRANS_CHECK_MAX_TIME_TOPIC' }))).toEqual(['half'])
+  })
+
+  test.each(['rewind', 'unshare'] as const)('is written anew after %s', async (call) => {
+    await send('bad')
+    const place = { group: 'g', topic: topicOf('orders').id, partition: 0, offset: 0 }
+    for (const lease of ['one', 'two']) {
+      const [received] = (await take(lease)) as [Received]
+      await ack(received, lease, 'reject')
+      await bench.logs.clock.advance(1)
+      await Promise.all([bench.services.calls.ask(0, [call, place]), bench.logs.commit()])
+      await bench.own()
+    }
+    expect(await letters()).toEqual(['bad', 'bad'])
+  })
+})
+
 describe('an ordered group', () => {
   beforeEach(async () => {
     const settings = { name: 'g', isOrdered: true, retriesMax: 2, isEnabled: true }

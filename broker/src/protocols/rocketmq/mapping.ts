@@ -37,6 +37,8 @@ export interface MessageContent {
   readonly reconsumeTimes: number
   readonly properties: Properties
   readonly body: Uint8Array
+  /** A broker names a dead letter by it, so that the queue takes it once. */
+  readonly token?: string
 }
 
 const OWN = 'rocketmq-properties'
@@ -74,6 +76,7 @@ export function toRecord(content: MessageContent, nowMs: number): NewRecord {
     else if (isReserved(name)) apart.push(property)
     else headers.push([name, Buffer.from(value)])
   }
+  if (content.token !== undefined) headers.push([HEADER.movedFrom, Buffer.from(content.token)])
   // First, so that nobody takes the record for one that was published to an address.
   headers[0] = [OWN, ownBytes(content, joinProperties(apart))]
   return { timestamp: nowMs, key, value: content.body, headers }

@@ -123,16 +123,20 @@ function groupsOf(
     retriesOf: async (group) => (await services().groups.settings(services(), group)).retriesMax,
     commit: (group, offset) =>
       services().calls.ask(shardOf(group), ['commit', { group, offsets: [offset] }]),
-    bury: (group, topic, records) => {
+    bury: ({ group, topic, partition }, records, round) => {
       const letters = records.map((record) => {
         const content = toContent(record)
         // The dashboard sends a dead letter again by these two. The producer's id finds it whichever brokers there are by then.
         const id = propertyIn(content.properties, PROPERTY.uniqueKey)
         const properties = withProperties(content.properties, {
-          [PROPERTY.retryTopic]: topic,
+          [PROPERTY.retryTopic]: topic.name,
           ...(id !== undefined && { [PROPERTY.originMessageId]: id }),
         })
-        return { ...content, properties }
+        return {
+          ...content,
+          properties,
+          token: `${topic.id}/${partition}/${record.offset}@${round}`,
+        }
       })
       return bury(services(), group, letters)
     },

@@ -175,7 +175,7 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
     const content = contentOf(values.content, bytes)
     const sysFlag = (content.sysFlag & ~SYS_FLAG.transactionMask) | SYS_FLAG.committed
     const record = toRecord({ ...content, sysFlag }, clock.wallMs())
-    if (typeof served.appendRecord(record, () => undefined, true) === 'string') {
+    if (typeof served.appendRecord(record, () => undefined, { isPromised: true }) === 'string') {
       throw new BrokerError('UNAVAILABLE', 'the message cannot be stored now')
     }
     at.batch(() => {
@@ -227,7 +227,8 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
       // A producer has answered meanwhile.
       if (waiting.get(id) !== plan) continue
       waiting.delete(id)
-      if (stored === undefined || (await this.#giveUp(stored))) at.put(keyOf(id), undefined)
+      const token = `${at.shard}/${id}`
+      if (stored === undefined || (await this.#giveUp(stored, token))) at.put(keyOf(id), undefined)
       else {
         waiting.set(id, { ...plan, checkAtMs: clock.wallMs() + CHECK_MS })
         // The others would fail in the same way.
@@ -237,14 +238,14 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
   }
 
   /** Its producers may have been away all the time, and have committed on their side. False: it cannot be kept now. */
-  async #giveUp(stored: Uint8Array): Promise<boolean> {
+  async #giveUp(stored: Uint8Array, token: string): Promise<boolean> {
     const { values, bytes } = decodeEnvelope<StoredHalf>(stored)
     const topic = this.#options.topics.byId(values.topic)?.name
     if (topic === undefined) return true
     const content = contentOf(values.content, bytes)
     const properties = checkedProperties({ ...values, topic }, content)
     const sysFlag = content.sysFlag & ~SYS_FLAG.transactionMask
-    return this.#options.giveUp({ ...content, sysFlag, properties }).then(
+    return this.#options.giveUp({ ...content, sysFlag, properties, token }).then(
       () => true,
       () => false,
     )

@@ -1,7 +1,7 @@
 /** Queues at their owners: messages are appended, read and looked for by time. A queue is a partition of a topic. */
 import { BrokerError } from '../../../core/errors.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
-import { recordBytes } from '../../../core/queues/headers.ts'
+import { HEADER, recordBytes, textHeader } from '../../../core/queues/headers.ts'
 import type { OwnedShard } from '../../../core/shard-services.ts'
 import {
   type AppendFault,
@@ -165,6 +165,7 @@ export class Partitions implements Pick<Answering, keyof PartitionCalls> {
       from += body.length
       return record
     })
+    if (messages[0]?.token !== undefined) return appendOnce(served, records)
     return new Promise((resolve) => appendAll(served, records, resolve))
   }
 
@@ -350,6 +351,23 @@ export function appendAll(
     }
     if (first < 0) first = offset
   }
+}
+
+/** Records with tokens may come again, so the loss of the shard rejects with UNAVAILABLE, and the next owner is asked. */
+async function appendOnce(
+  served: RecordReader['served'],
+  records: readonly NewRecord[],
+): Promise<PartitionCalls['append']['told']> {
+  const append = (record: NewRecord) =>
+    new Promise<AppendFault | 'committed'>((done) => {
+      const told = served.appendRecord(record, done, {
+        token: textHeader(record, HEADER.movedFrom),
+      })
+      if (typeof told === 'string') done(told)
+    })
+  const fault = (await Promise.all(records.map(append))).find((each) => each !== 'committed')
+  if (fault === 'lost') throw new BrokerError('UNAVAILABLE', 'the queue has another owner')
+  return fault === undefined ? { offset: -1 } : { fault }
 }
 
 function stored(

@@ -123,14 +123,18 @@ export interface PopsOptions {
   readonly pacer: Pacer
   readonly newShares: (how: {
     readonly limits: (group: string) => DeliveryLimits
-    readonly bury: (place: SharePlace, givenUp: readonly GivenUp[]) => Promise<void>
+    readonly bury: (place: SharePlace, givenUp: readonly GivenUp[], round: number) => Promise<void>
     readonly isAlive: (keeper: string) => boolean
   }) => SharePartitions
   readonly isAlive: (keeper: string) => boolean
   readonly committed: (group: string) => Promise<readonly CommittedOffset[]>
   readonly retriesOf: (group: string) => Promise<number>
   readonly commit: (group: string, offset: CommittedOffset) => Promise<unknown>
-  readonly bury: (group: string, topic: string, records: readonly StoredRecord[]) => Promise<void>
+  readonly bury: (
+    from: SharePlace,
+    records: readonly StoredRecord[],
+    round: number,
+  ) => Promise<void>
 }
 
 export interface Queue {
@@ -169,7 +173,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
         hasDeadLetters: true,
         keepsLocks: true,
       }),
-      bury: (place, givenUp) => this.#bury(place, givenUp),
+      bury: (...given) => this.#bury(...given),
       isAlive: options.isAlive,
     })
   }
@@ -426,13 +430,18 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
     return share && { partition, served, share }
   }
 
-  async #bury({ group, topic, partition }: SharePlace, givenUp: readonly GivenUp[]): Promise<void> {
+  async #bury(
+    { group, topic, partition }: SharePlace,
+    givenUp: readonly GivenUp[],
+    round: number,
+  ): Promise<void> {
     const served = await this.#options.topics.serve(topic, partition)
     if (served === undefined) throw new BrokerError('UNAVAILABLE', 'the queue is not served here')
+    const from = { group: plainGroupOf(group.slice(POP_GROUPS.length)), topic, partition }
     for (const { first, last } of givenUp) {
       for await (const records of recordsWithin(served, { first, last })) {
         if (records.length === 0) continue
-        await this.#options.bury(plainGroupOf(group.slice(POP_GROUPS.length)), topic.name, records)
+        await this.#options.bury(from, records, round)
       }
     }
   }
