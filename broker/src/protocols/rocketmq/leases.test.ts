@@ -590,6 +590,19 @@ describe('a message of a transaction', () => {
     expect(bodies(await take('one'))).toEqual(['a'])
   })
 
+  test.each(['same', 'next'])('waits once if its broker asks the %s owner again', async (owner) => {
+    const { calls, shards } = bench.services
+    const ask = calls.ask.bind(calls)
+    vi.spyOn(calls, 'ask').mockImplementationOnce(async (...given) => {
+      await ask(...given)
+      if (owner === 'next') await bench.own()
+      return ask(...given)
+    })
+    const [told, twin] = [await send('a', 0, half), await send('a', 0, half)]
+    expect([await decide(told, true), await decide(twin, true)]).toEqual([true, true])
+    expect(await shards.allOwned()[0]?.list('half\0')).toHaveLength(0)
+  })
+
   test('is not brought back by a check that meets its end', async () => {
     const { services, logs } = bench
     const told = await send('a', 0, half)

@@ -1,4 +1,5 @@
 /** Messages of a producer on their way into a queue: now, at a time, or when their transaction is committed. */
+import { randomUUID } from 'node:crypto'
 import type { AppendFault, NewRecord } from '../../core/topics/topic-logs.ts'
 import type { Place, Services } from './call.ts'
 import { SYS_FLAG } from './codec/stored-message.ts'
@@ -130,6 +131,7 @@ async function prepare(
     ...place,
     group,
     content,
+    request: randomUUID(),
     checkMs: immuneMs > 0 && Number.isFinite(immuneMs) ? immuneMs : FIRST_CHECK_MS,
   }
   const shard = services.topics.shardOf(topic, partition)

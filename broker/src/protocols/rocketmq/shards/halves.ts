@@ -4,6 +4,7 @@
  * answer, at any broker.
  */
 import { BrokerError } from '../../../core/errors.ts'
+import { forgetOldest } from '../../../core/forget-oldest.ts'
 import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import type { OwnedShard } from '../../../core/shard-services.ts'
 import type { TopicLogs } from '../../../core/topics/topic-logs.ts'
@@ -21,6 +22,8 @@ interface Half {
   /** The producers that may decide. */
   readonly group: string
   readonly content: SentContent
+  /** It is the same when a broker asks again. Brokers of the version before give none. */
+  readonly request?: string
 }
 
 interface StoredHalf extends Half {
@@ -82,11 +85,14 @@ const BEGINNING_MS = Date.UTC(2026, 0)
 /** No owner of the shard has given a higher id than the one under this key. */
 const RESERVED_KEY = 'half-ids'
 const RESERVED_AT_ONCE = 60_000
+const REQUESTS_MAX = 1_024
 
 export class Halves implements Pick<Answering, keyof HalfCalls> {
   readonly #options: HalvesOptions
   readonly #shards = new WeakMap<OwnedShard, Promise<Waiting>>()
   readonly #reserved = new WeakMap<OwnedShard, number>()
+  /** Holds the ids of the newest requests. A second copy would be checked, and committed too. */
+  readonly #requests = new WeakMap<OwnedShard, Map<string, number>>()
   #timer: Timer | undefined
   #isStopped = false
   #givingUp: Promise<void> | undefined
@@ -113,12 +119,15 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
 
   readonly prepare: Answering['prepare'] = async ({ checkMs, ...half }, { at, bytes }) => {
     const waiting = await this.#open(at)
+    const known = this.#requests.get(at)?.get(half.request ?? '')
+    if (known !== undefined) return kept(at).then(() => ({ id: known }))
     const nowMs = this.#options.clock.wallMs()
     this.#newest = Math.max(this.#newest + 1, nowMs - BEGINNING_MS)
     // Owners of the version before reserve no ids.
     while (waiting.has(this.#newest % IDS)) this.#newest++
     this.#reserve(at)
     const id = this.#newest % IDS
+    this.#note(at, half, id)
     const plan = { checks: 0, checkAtMs: nowMs + checkMs }
     // A check before the commit would find nothing in storage, and would drop the message.
     waiting.set(id, { checks: 0, checkAtMs: Number.POSITIVE_INFINITY })
@@ -128,6 +137,13 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
     const checkAtMs = this.#options.clock.wallMs() + checkMs
     if (waiting.has(id)) waiting.set(id, { checks: 0, checkAtMs })
     return { id }
+  }
+
+  #note(at: OwnedShard, { request }: Half, id: number): void {
+    if (request === undefined) return
+    const requests = this.#requests.get(at) ?? new Map<string, number>()
+    this.#requests.set(at, requests)
+    forgetOldest(requests.set(request, id), REQUESTS_MAX)
   }
 
   /** Ids may run ahead of the clock. If the next owner gave one again, a repeated end would decide another message. */
@@ -254,7 +270,7 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
   #open(at: OwnedShard): Promise<Waiting> {
     let opened = this.#shards.get(at)
     if (opened === undefined) {
-      opened = Promise.all([load(at), at.get(RESERVED_KEY)]).then(([waiting, reserved]) => {
+      opened = Promise.all([this.#load(at), at.get(RESERVED_KEY)]).then(([waiting, reserved]) => {
         if (reserved !== undefined)
           this.#newest = Math.max(this.#newest, Number(Buffer.from(reserved).toString()))
         return waiting
@@ -264,16 +280,17 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
     }
     return opened
   }
-}
 
-async function load(at: OwnedShard): Promise<Waiting> {
-  const found = await at.list(PREFIX)
-  return new Map(
-    found.map(({ key, value }) => {
-      const { checks, checkAtMs } = decodeEnvelope<StoredHalf>(value).values
-      return [Number(key.slice(PREFIX.length)), { checks, checkAtMs }]
-    }),
-  )
+  async #load(at: OwnedShard): Promise<Waiting> {
+    const waiting: Waiting = new Map()
+    for (const { key, value } of await at.list(PREFIX)) {
+      const half = decodeEnvelope<StoredHalf>(value).values
+      const id = Number(key.slice(PREFIX.length))
+      waiting.set(id, { checks: half.checks, checkAtMs: half.checkAtMs })
+      this.#note(at, half, id)
+    }
+    return waiting
+  }
 }
 
 /** Rejects with BrokerError UNAVAILABLE: the shard is lost. */
