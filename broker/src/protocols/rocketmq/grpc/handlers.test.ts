@@ -320,6 +320,24 @@ describe.each([false, true])('a push consumer, ordered: %s,', (consumeMessageOrd
     expect(await pushed('attempt-2')).toEqual([])
   })
 
+  test('keeps it although a new owner cannot read the queue at first', async () => {
+    await pushed('attempt-1')
+    await bench.own()
+    vi.spyOn(bench.services.topics, 'serve').mockRejectedValueOnce(new Error('storage is down'))
+    await pass(100)
+    expect(await pushed('attempt-2')).toEqual([])
+  })
+
+  test('gets one again that has not reached it, also from such an owner', async () => {
+    await pushed('attempt-1')
+    await pass(10)
+    await bench.own()
+    vi.spyOn(bench.services.topics, 'serve').mockRejectedValueOnce(new Error('storage is down'))
+    const atOnce = await pushed('attempt-1')
+    await pass(5)
+    expect([...atOnce, ...(await pushed('attempt-2'))]).toHaveLength(1)
+  })
+
   test('does not keep one that it has given a time', async () => {
     await change((await pushed('attempt-1'))[0], 8)
     await pass(10)

@@ -7,7 +7,6 @@ import { BrokerError } from '../../../core/errors.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
 import { recordBytes } from '../../../core/queues/headers.ts'
 import {
-  type DeliveryLimits,
   type GivenUp,
   type Holder,
   POP_GROUPS,
@@ -15,6 +14,7 @@ import {
   SHARES_KEPT_MAX,
   type SharePartition,
   type SharePartitions,
+  type SharePartitionsOptions,
   type SharePlace,
   type Verdict,
 } from '../../../core/shares/share-partitions.ts'
@@ -121,11 +121,9 @@ export interface PopsOptions {
   readonly clock: Clock
   readonly filters: Filters
   readonly pacer: Pacer
-  readonly newShares: (how: {
-    readonly limits: (group: string) => DeliveryLimits
-    readonly bury: (place: SharePlace, givenUp: readonly GivenUp[], round: number) => Promise<void>
-    readonly isAlive: (keeper: string) => boolean
-  }) => SharePartitions
+  readonly newShares: (
+    how: Pick<SharePartitionsOptions, 'limits' | 'bury' | 'isAlive'>,
+  ) => SharePartitions
   readonly isAlive: (keeper: string) => boolean
   readonly committed: (group: string) => Promise<readonly CommittedOffset[]>
   readonly retriesOf: (group: string) => Promise<number>
@@ -383,7 +381,10 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
       if (by.partition === partition && by.topic === topic && by.group === group) return queue
     }
     if (recent.length === 0) this.#options.clock.defer(() => recent.splice(0))
-    const queue = this.open(leased)
+    // A broker asks itself again only after UNAVAILABLE, and no client repeats a renewal or a withdrawal.
+    const queue = this.open(leased).catch((cause: unknown) => {
+      throw new BrokerError('UNAVAILABLE', 'the queue cannot be read now', { cause })
+    })
     if (recent.length < OPENED_IN_TURN_MAX) recent.push({ by: leased, queue })
     return queue
   }
