@@ -120,6 +120,11 @@ describe('a cluster of three', () => {
     await expect(register(leader, other)).rejects.toMatchObject({ code: status.ALREADY_EXISTS })
     const foreign = { ...same, clusterId: 'elsewhere' }
     await expect(register(leader, foreign)).rejects.toMatchObject({ code: status.INVALID_ARGUMENT })
+    const wordy = { nodeId: 'broker-1', nodeEpoch: broker.nodeEpoch, reason: 'x'.repeat(256) }
+    const left = cluster.call(leader, (client, call, done) =>
+      client.deregister(wordy, call.metadata, call.options, done),
+    )
+    await expect(left).rejects.toMatchObject({ code: status.INVALID_ARGUMENT })
 
     const beat = { nodeId: 'broker-1', incarnation: 'broker-1-2', metadataIndex: 0 }
     const request = { ...beat, nodeEpoch: broker.nodeEpoch, report: undefined }

@@ -25,7 +25,7 @@ import { toStatus } from './error-status.ts'
 import { addMember, promoteMember, removeMember, transferLeadership } from './member-calls.ts'
 import { renderMetrics } from './metrics.ts'
 import { drain, moveShard, recordAction, recordEvent, undrain } from './operator-calls.ts'
-import { checkName, checkRegistration, checkShards } from './requests.ts'
+import { checkName, checkReason, checkRegistration, checkShards } from './requests.ts'
 import {
   changeResources,
   deleteResource,
@@ -196,6 +196,7 @@ async function deregister(
   { nodeId, nodeEpoch, reason }: wire.DeregisterRequest,
 ): Promise<wire.DeregisterReply> {
   checkName('node_id', nodeId)
+  checkReason(reason)
   leadership.require()
   await proposer.propose({ kind: 'remove-node', nodeId, nodeEpoch, cause: 'deregistered', reason })
   return {}
