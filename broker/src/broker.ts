@@ -344,9 +344,16 @@ function rejoin(cluster: ClientServices & Pick<Cluster, Registered>, router: Rou
   shards.reconcile()
 }
 
+function metadataOf({ nodeId, log }: Parts): MetadataCache {
+  return new MetadataCache(nodeId, ({ kind, tenant, name }, err) => {
+    const fields = { errId: 'RESOURCE_NOT_APPLIED', resource: { kind, tenant, name }, err }
+    log.error(fields, 'a change of the metadata is not in force at this broker')
+  })
+}
+
 function assembleCluster(parts: Parts): Cluster {
   const { config, nodeId, incarnation, replaces, storage, tls, log } = parts
-  const metadata = new MetadataCache(nodeId)
+  const metadata = metadataOf(parts)
   const { topics, hosted, router, ...tables } = keepersOf(metadata)
   const pressure = watchStorage(storage, log)
   const limits = followLimits(metadata, () => messaging)

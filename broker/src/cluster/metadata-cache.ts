@@ -4,11 +4,11 @@
  */
 import { placement } from '@robust/proto'
 import type { Directory, ShardOwner } from '../core/ports/directory.ts'
-import { ResourceCache } from './resource-cache.ts'
+import { type ListenerFailed, ResourceCache } from './resource-cache.ts'
 
 export class MetadataCache implements Directory {
   readonly self: string
-  readonly resources = new ResourceCache()
+  readonly resources: ResourceCache
   readonly #nodes = new Map<string, placement.Node>()
   readonly #shards = new Map<number, placement.Shard>()
   readonly #listeners: (() => void)[] = []
@@ -25,8 +25,9 @@ export class MetadataCache implements Directory {
   /** Changes that came one by one. */
   changes = 0
 
-  constructor(self: string) {
+  constructor(self: string, onFailed?: ListenerFailed) {
     this.self = self
+    this.resources = new ResourceCache(onFailed)
   }
 
   /** Log index of the newest change; 0 before the first snapshot. */

@@ -36,6 +36,18 @@ describe('ResourceCache', () => {
     expect(told).toEqual(['a'])
   })
 
+  test('reports a listener that throws, and goes on with other listeners and resources', () => {
+    const failed: string[] = []
+    const cache = new ResourceCache(({ name }, error) => failed.push(`${name} ${error}`))
+    cache.observe('topic', ({ name }) => {
+      if (name === 'a') throw new Error('unreadable')
+    })
+    const told = observed(cache)
+    cache.apply([topic('a', 1), topic('b', 2)], [])
+    expect(told).toEqual(['a 1', 'b 2'])
+    expect(failed).toEqual(['a Error: unreadable'])
+  })
+
   test('keeps tenants apart', () => {
     const cache = new ResourceCache()
     cache.apply([topic('a', 1), topic('a', 2, 't')], [])

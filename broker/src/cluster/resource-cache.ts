@@ -11,11 +11,19 @@ import type {
 } from '../core/ports/resources.ts'
 import { ResourceMap } from './resource-map.ts'
 
+export type ListenerFailed = (name: ResourceName, error: unknown) => void
+
 export class ResourceCache implements Resources {
   readonly #known = new ResourceMap()
   readonly #listeners = new Map<string, Set<ResourceListener>>()
   /** The resources from before the load under way that it has not named so far. */
   #unnamed: Set<KnownResource> | undefined
+  readonly #onFailed: ListenerFailed | undefined
+
+  /** The error of a listener goes to `onFailed`, or else to whoever brought the change. */
+  constructor(onFailed?: ListenerFailed) {
+    this.#onFailed = onFailed
+  }
 
   /** A load has begun and not ended. */
   get isLoading(): boolean {
@@ -73,6 +81,14 @@ export class ResourceCache implements Resources {
   }
 
   #tell(name: ResourceName, now: KnownResource | undefined): void {
-    for (const listener of this.#listeners.get(name.kind) ?? []) listener(name, now)
+    for (const listener of this.#listeners.get(name.kind) ?? []) {
+      try {
+        listener(name, now)
+      } catch (error) {
+        // Every broker gets the same resource, and again at each start, so an error would end them all for good.
+        if (this.#onFailed === undefined) throw error
+        this.#onFailed(name, error)
+      }
+    }
   }
 }
