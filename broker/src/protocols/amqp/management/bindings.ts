@@ -1,7 +1,7 @@
 /** `/api/bindings`. A binding between two names is told from others by its properties key. */
 import { createHash } from 'node:crypto'
 import type { Binding } from '../../../core/exchanges/exchanges.ts'
-import { type Call, DONE, notFound, Reply, type Route } from './call.ts'
+import { type Call, DONE, notFound, Reply, type Route, textOf } from './call.ts'
 import { exchangeName } from './exchanges.ts'
 import type { InnerClient } from './inner-client.ts'
 import { type JsonObject, plainNumbers, tableOf } from './json-values.ts'
@@ -142,7 +142,7 @@ async function unbind(call: Call): Promise<void> {
 
 async function post(call: Call): Promise<Reply> {
   const [source, destination] = [call.param('source'), call.param('destination')]
-  const routingKey = String(call.body['routing_key'] ?? '')
+  const routingKey = textOf(call.body['routing_key'] ?? '')
   const given = call.object('arguments')
   const to = { kind: kindOf(call), name: exchangeName(destination) }
   const binding = { source: exchangeName(source), destination: to, routingKey, arguments: given }

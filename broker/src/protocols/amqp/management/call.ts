@@ -59,6 +59,12 @@ export function badRequest(reason: string): HttpError {
   return new HttpError(400, 'bad_request', reason)
 }
 
+/** Turns a value of a request into a text. Throws HttpError for an object or a list, which have none. */
+export function textOf(value: unknown): string {
+  if (typeof value !== 'object' || value === null) return String(value)
+  throw badRequest('an object or a list stands in place of a text or a number')
+}
+
 export function notAuthorised(reason: string): HttpError {
   return new HttpError(401, 'not_authorised', reason)
 }

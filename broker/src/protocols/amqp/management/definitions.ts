@@ -5,7 +5,7 @@
 import { TOPIC_PERMISSION } from '../../../security/topic-permissions.ts'
 import { PRODUCT, VERSION } from '../handlers/connection.ts'
 import { bind, describeBinding } from './bindings.ts'
-import { badRequest, type Call, DONE, type Route } from './call.ts'
+import { badRequest, type Call, DONE, type Route, textOf } from './call.ts'
 import { declareExchange, describeExchange } from './exchanges.ts'
 import { checkDeclarations, type Declarations } from './import-check.ts'
 import type { InnerClient } from './inner-client.ts'
@@ -140,13 +140,13 @@ function listIn(call: Call, name: string): readonly JsonObject[] {
 }
 
 function tenantNameOf({ vhost }: JsonObject): string {
-  return vhost === '/' ? DEFAULT_TENANT : String(vhost)
+  return vhost === '/' ? DEFAULT_TENANT : textOf(vhost)
 }
 
 /** Users, rights and policies. Throws HttpError for what there is not here. */
 async function changesIn(call: Call): Promise<readonly EntryChange[]> {
   for (const { name } of listIn(call, 'global_parameters')) {
-    if (FOREIGN_PARAMETERS.includes(String(name))) continue
+    if (FOREIGN_PARAMETERS.includes(textOf(name))) continue
     throw badRequest(`there is no global parameter ${name}`)
   }
   const parameters: EntryChange[] = []
@@ -156,7 +156,7 @@ async function changesIn(call: Call): Promise<readonly EntryChange[]> {
     if (component === LIMITS) return []
     parameters.push(
       parameterChange(
-        { kind: String(component), tenant: tenantNameOf(at), name: String(at['name']) },
+        { kind: textOf(component), tenant: tenantNameOf(at), name: textOf(at['name']) },
         value,
       ),
     )
@@ -164,15 +164,15 @@ async function changesIn(call: Call): Promise<readonly EntryChange[]> {
   })
   const policies = (kind: 'queue-policy' | 'operator-policy', given: readonly JsonObject[]) =>
     given.map((one) =>
-      policyChange({ kind, tenant: tenantNameOf(one), name: String(one['name']) }, one),
+      policyChange({ kind, tenant: tenantNameOf(one), name: textOf(one['name']) }, one),
     )
   const users = listIn(call, 'users')
   const hasGuest = users.some(({ name }) => name === 'guest')
   return [
-    ...(await Promise.all(users.map((user) => userChange(call, String(user['name']), user)))),
+    ...(await Promise.all(users.map((user) => userChange(call, textOf(user['name']), user)))),
     ...(users.length === 0 || hasGuest ? [] : await guestIfFirst(call, '')),
     ...listIn(call, 'permissions').map((one) =>
-      permissionChange(tenantNameOf(one), String(one['user']), one),
+      permissionChange(tenantNameOf(one), textOf(one['user']), one),
     ),
     ...topicPermissionsIn(call),
     ...parameters,
@@ -185,7 +185,7 @@ async function changesIn(call: Call): Promise<readonly EntryChange[]> {
 function topicPermissionsIn(call: Call): readonly EntryChange[] {
   const byUser = new Map<string, JsonObject[]>()
   for (const one of listIn(call, 'topic_permissions')) {
-    const key = JSON.stringify([tenantNameOf(one), one['user']])
+    const key = JSON.stringify([tenantNameOf(one), textOf(one['user'])])
     const all = byUser.get(key)
     if (all === undefined) byUser.set(key, [one])
     else all.push(one)
@@ -198,7 +198,7 @@ function topicPermissionsIn(call: Call): readonly EntryChange[] {
 
 async function imported(call: Call): Promise<void> {
   const tenants = listIn(call, 'vhosts').map(({ name, metadata, ...given }) =>
-    tenantChange(call, String(name), { ...given, ...(isObject(metadata) && metadata) }),
+    tenantChange(call, textOf(name), { ...given, ...(isObject(metadata) && metadata) }),
   )
   const changes = [...tenants, ...(await changesIn(call))]
   const declarations = declarationsIn(call, tenants)
@@ -225,7 +225,7 @@ async function imported(call: Call): Promise<void> {
   for (const { component, vhost, value } of listIn(call, 'parameters')) {
     // Limits that were taken back leave an empty list.
     if (component === LIMITS && isObject(value))
-      await changeLimits(call, call.tenant(String(vhost)), value)
+      await changeLimits(call, call.tenant(textOf(vhost)), value)
   }
 }
 
@@ -236,35 +236,35 @@ function declarationsIn(
 ): Declarations[] {
   const { amqp } = call.services
   const named = IN_VIRTUAL_HOSTS.flatMap((list) =>
-    listIn(call, list).map(({ vhost }) => String(vhost)),
+    listIn(call, list).map(({ vhost }) => textOf(vhost)),
   )
   return Array.from(new Set(named), (virtualHost) => {
     const made = tenants.find(({ name }) => virtualHostOf(name) === virtualHost)
     const tenant = made?.name ?? amqp.tenantOf(virtualHost, call.caller.access)
     if (tenant === undefined) throw badRequest(`there is no virtual host '${virtualHost}'`)
     const own = (list: string) =>
-      listIn(call, list).filter(({ vhost }) => String(vhost) === virtualHost)
+      listIn(call, list).filter(({ vhost }) => textOf(vhost) === virtualHost)
     return {
       virtualHost,
       tenant,
       queueType: made === undefined ? amqp.queueTypeOf(tenant) : made.value.queueType,
       exchanges: own('exchanges').map(({ name, type, internal, ...given }) => ({
-        exchange: String(name),
-        type: String(type),
+        exchange: textOf(name),
+        type: textOf(type),
         internal: internal === true,
         ...flagsOf(given),
       })),
       queues: own('queues').map(({ name, ...given }) => ({
-        name: String(name),
+        name: textOf(name),
         ...flagsOf(given),
       })),
       bindings: own('bindings').map(({ source, destination, ...given }) => ({
-        source: String(source),
+        source: textOf(source),
         destination: {
           kind: given['destination_type'] === 'exchange' ? 'exchange' : 'queue',
-          name: String(destination),
+          name: textOf(destination),
         },
-        routingKey: String(given['routing_key'] ?? ''),
+        routingKey: textOf(given['routing_key'] ?? ''),
         arguments: isObject(given['arguments']) ? given['arguments'] : {},
       })),
     }

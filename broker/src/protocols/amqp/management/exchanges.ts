@@ -2,7 +2,16 @@
 import type { Exchange } from '../../../core/exchanges/exchanges.ts'
 import { AmqpError } from '../codec/amqp-error.ts'
 import type { Table } from '../packets.ts'
-import { badRequest, type Call, CREATED, DONE, HttpError, notFound, type Route } from './call.ts'
+import {
+  badRequest,
+  type Call,
+  CREATED,
+  DONE,
+  HttpError,
+  notFound,
+  type Route,
+  textOf,
+} from './call.ts'
 import type { InnerClient } from './inner-client.ts'
 import { type JsonObject, plainNumbers, propertiesOf, tableOf } from './json-values.ts'
 import { listed } from './lists.ts'
@@ -71,7 +80,7 @@ async function putExchange(call: Call): Promise<boolean> {
   const isNew = exchanges.get(exchange, tenant) === undefined
   const given = {
     exchange,
-    type: String(call.body['type'] ?? 'direct'),
+    type: textOf(call.body['type'] ?? 'direct'),
     durable: call.flag('durable'),
     autoDelete: call.flag('auto_delete'),
     internal: call.flag('internal'),

@@ -80,5 +80,5 @@ export function propertiesOf(given: JsonObject): Properties | undefined {
 
 /** `rabbitmqadmin` sends numbers as texts. */
 function isWhole(value: unknown): boolean {
-  return /^\d+$/.test(String(value))
+  return typeof value !== 'object' && /^\d+$/.test(String(value))
 }

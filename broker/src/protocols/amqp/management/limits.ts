@@ -1,6 +1,6 @@
 /** `/api/vhost-limits`: the limits of tenants. They hold for every protocol; the Placement Center checks names and values. */
 import { TENANT } from '../../../core/tenant-directory.ts'
-import { type Call, DONE, type Route } from './call.ts'
+import { type Call, DONE, type Route, textOf } from './call.ts'
 import { isObject, type JsonObject } from './json-values.ts'
 import { tenantsIn, virtualHostOf } from './virtual-hosts.ts'
 
@@ -24,7 +24,7 @@ export async function changeLimits(call: Call, tenant: string, changes: JsonObje
   const { metadata } = call.services
   await metadata.edit(() => {
     const all = Object.entries({ ...limitsOf(call, tenant), ...changes })
-    const limits = Object.fromEntries(all.filter(([, most]) => !(Number(most) < 0)))
+    const limits = Object.fromEntries(all.filter(([, most]) => !(Number(textOf(most)) < 0)))
     const value = { ...metadata.get(TENANT, '', tenant)?.value, limits }
     return { kind: TENANT, tenant: '', name: tenant, value }
   })

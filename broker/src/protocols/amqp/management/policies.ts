@@ -1,7 +1,7 @@
 /** `/api/policies` and `/api/operator-policies`. */
 import { namePattern } from '../../../security/name-pattern.ts'
 import { APPLY_TO, refusalOfDefinition } from '../policies.ts'
-import { badRequest, type Call, CREATED, DONE, notFound, type Route } from './call.ts'
+import { badRequest, type Call, CREATED, DONE, notFound, type Route, textOf } from './call.ts'
 import { isObject, type JsonObject } from './json-values.ts'
 import { listed } from './lists.ts'
 import type { Entry, EntryChange } from './ports.ts'
@@ -32,13 +32,15 @@ export function policyChange(
     throw invalid(`pattern should be regular expression but is invalid: ${JSON.stringify(pattern)}`)
   }
   if (!APPLY_TO.some((each) => each === applyTo)) {
-    throw invalid(`apply-to '${applyTo}' unrecognised; should be one of: ${APPLY_TO.join(', ')}`)
+    throw invalid(
+      `apply-to '${textOf(applyTo)}' unrecognised; should be one of: ${APPLY_TO.join(', ')}`,
+    )
   }
   if (!isObject(definition)) throw invalid('definition is no object')
   const refusal = refusalOfDefinition(definition, at.kind === 'operator-policy')
   if (refusal !== undefined) throw invalid(refusal)
   // `rabbitmqadmin` sends a text.
-  if (!/^-?\d+$/.test(String(priority))) throw invalid('priority is no whole number')
+  if (!/^-?\d+$/.test(textOf(priority))) throw invalid('priority is no whole number')
   return { ...at, value: { pattern, applyTo, priority: Number(priority), definition } }
 }
 

@@ -2,7 +2,16 @@
 import type { KnownQueue } from '../../../core/queues/queues.ts'
 import type { Table } from '../packets.ts'
 import { settingsOf } from '../queues.ts'
-import { badRequest, type Call, CREATED, DONE, HttpError, notFound, type Route } from './call.ts'
+import {
+  badRequest,
+  type Call,
+  CREATED,
+  DONE,
+  HttpError,
+  notFound,
+  type Route,
+  textOf,
+} from './call.ts'
 import { consumersOf } from './connections.ts'
 import type { InnerClient } from './inner-client.ts'
 import { type JsonObject, jsonOf, jsonProperties, tableOf } from './json-values.ts'
@@ -118,12 +127,12 @@ const ACK_MODES = [
 /** Messages are taken one after the other, and settled together: else the first would come again and again. */
 async function getMessages(call: Call): Promise<readonly JsonObject[]> {
   const queue = call.param('name')
-  const count = Number(call.required('count'))
+  const count = Number(textOf(call.required('count')))
   const mode = call.text('ackmode')
   if (!ACK_MODES.includes(mode)) throw badRequest(`ackmode is none of ${ACK_MODES.join(', ')}`)
   if (!Number.isInteger(count) || count < 0) throw badRequest('count is no whole number')
   const encoding = call.text('encoding')
-  const truncate = Number(call.body['truncate'] ?? Number.POSITIVE_INFINITY)
+  const truncate = Number(textOf(call.body['truncate'] ?? Number.POSITIVE_INFINITY))
   if (call.services.amqp.queues.get(queue, call.tenant()) === undefined) {
     throw new HttpError(404, 'not_found', 'queue_not_found')
   }

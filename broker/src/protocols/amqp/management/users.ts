@@ -8,7 +8,7 @@ import { FOREIGN_HASHES, hashPassword } from '../../../security/password-hash.ts
 import { scramVerifiers } from '../../../security/scram.ts'
 import { TENANT_PERMISSION } from '../../../security/tenant-permissions.ts'
 import { TOPIC_PERMISSION } from '../../../security/topic-permissions.ts'
-import { badRequest, type Call, CREATED, DONE, notFound, type Route } from './call.ts'
+import { badRequest, type Call, CREATED, DONE, notFound, type Route, textOf } from './call.ts'
 import { isObject, type JsonObject } from './json-values.ts'
 import { listed } from './lists.ts'
 import type { Entry, EntryChange } from './ports.ts'
@@ -45,12 +45,16 @@ export function describeUser(user: Entry): JsonObject {
 
 /** Undefined: nobody may come in by a password. Throws HttpError. */
 async function credentialsOf(given: JsonObject): Promise<{ readonly password?: string }> {
-  const { password, password_hash: hash, hashing_algorithm: algorithm } = given
-  if (typeof password === 'string' && password !== '') {
+  const password = given['password'] ?? ''
+  const hash = given['password_hash'] ?? ''
+  const algorithm = given['hashing_algorithm']
+  if (typeof password !== 'string' || typeof hash !== 'string')
+    throw badRequest('password or password_hash is no text')
+  if (password !== '') {
     return { password: await hashPassword(password), ...(await scramVerifiers(password)) }
   }
-  if (typeof hash !== 'string' || hash === '') return {}
-  const name = String(algorithm ?? `${ALGORITHM}sha256`).replace(ALGORITHM, '')
+  if (hash === '') return {}
+  const name = textOf(algorithm ?? `${ALGORITHM}sha256`).replace(ALGORITHM, '')
   if (name === 'scrypt' && hash.startsWith('scrypt$')) return { password: hash }
   const known = FOREIGN_HASHES.find((each) => each === name)
   if (known === undefined)
@@ -76,7 +80,7 @@ export async function userChange(
 ): Promise<EntryChange> {
   if (name === '*') throw badRequest("no user can be called '*'")
   const { limits } = given
-  if (isObject(limits) && Object.values(limits).some((limit) => Number(limit) >= 0))
+  if (isObject(limits) && Object.values(limits).some((limit) => Number(textOf(limit)) >= 0))
     throw badRequest(`limits of user '${name}' are not supported: give them to its virtual host`)
   if (name === GUEST && !services.cluster.knowsLocalUsers()) {
     throw badRequest('a broker of an older version would let guest in from other machines, too')
@@ -221,7 +225,7 @@ const userRoutes: readonly Route[] = [
     run: async (call) => {
       const names = call.required('users')
       if (!Array.isArray(names)) throw badRequest('users is no list')
-      await deleteUsers(call, names.map(String))
+      await deleteUsers(call, names.map(textOf))
       return DONE
     },
   },

@@ -1,5 +1,5 @@
 /** `/api/vhosts`: virtual hosts, which are tenants of the metadata. */
-import { badRequest, type Call, CREATED, DONE, HttpError, type Route } from './call.ts'
+import { badRequest, type Call, CREATED, DONE, HttpError, type Route, textOf } from './call.ts'
 import type { JsonObject } from './json-values.ts'
 import { listed } from './lists.ts'
 import type { Entry } from './ports.ts'
@@ -61,7 +61,7 @@ async function withTotals(call: Call, item: JsonObject): Promise<JsonObject> {
 
 /** Tags come as a list, or as a text with commas. */
 export function tagsIn(value: unknown): readonly string[] {
-  const tags = Array.isArray(value) ? value.map(String) : String(value ?? '').split(',')
+  const tags = Array.isArray(value) ? value.map(textOf) : textOf(value ?? '').split(',')
   return tags.map((tag) => tag.trim()).filter((tag) => tag !== '')
 }
 

@@ -100,3 +100,13 @@ test('answerTo declares what was asked for, or refuses', async () => {
   await ask('PUT', '/queues/own', { exclusive: yes, auto_delete: yes })
   expect(broker.queues.get('own')?.lifetime).toMatchObject({ untilUnused: true })
 })
+
+test('answerTo refuses a map in place of a name', async () => {
+  const { broker, ask } = managed()
+  broker.create('default', 'q', {})
+  const odd = mapOf({ toString: long(1n) })
+  expect(await ask('PUT', '/exchanges/x', { type: odd })).toMatchObject({ status: 400 })
+  const right = { source: text('amq.direct'), destination_queue: text('q'), binding_key: text('k') }
+  for (const name of Object.keys(right))
+    expect(await ask('POST', '/bindings', { ...right, [name]: odd })).toMatchObject({ status: 400 })
+})

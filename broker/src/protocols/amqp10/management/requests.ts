@@ -249,7 +249,7 @@ async function putExchange(call: Call): Promise<ManagementAnswer> {
   const name = nameIn(call)
   authorize(endpoint, 'configure', { kind: 'exchange', name })
   const settings = {
-    type: String(body['type'] ?? 'direct'),
+    type: nameOf(body['type'] ?? 'direct'),
     durable: body['durable'] !== false,
     autoDelete: body['auto_delete'] === true,
     internal: body['internal'] === true,
@@ -283,15 +283,20 @@ async function deleteExchange(call: Call): Promise<ManagementAnswer> {
   return DONE
 }
 
+function nameOf(value: unknown): string {
+  if (typeof value === 'object') throw new StatusError(400, 'a name or a key is no text')
+  return String(value)
+}
+
 function bindingIn(body: Arguments): Binding {
   const { source, destination_queue: queue, destination_exchange: exchange } = body
   return {
-    source: String(source ?? ''),
+    source: nameOf(source ?? ''),
     destination: {
       kind: queue === undefined ? 'exchange' : 'queue',
-      name: String(queue ?? exchange ?? ''),
+      name: nameOf(queue ?? exchange ?? ''),
     },
-    routingKey: String(body['binding_key'] ?? ''),
+    routingKey: nameOf(body['binding_key'] ?? ''),
     arguments: (body['arguments'] ?? {}) as Arguments,
   }
 }
