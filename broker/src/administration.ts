@@ -100,6 +100,15 @@ export class Administration {
     throw new BrokerError('NOT_FOUND', `${protocol} has no administration of its own`)
   }
 
+  /** Adds the shards that a list covers. One that came or went meanwhile may be in it only in part. */
+  async withShards<T>(list: () => Promise<T>): Promise<T & { listed: { shards: number[] } }> {
+    const { hosted } = this.#options
+    const before = [...hosted.all()]
+    const reply = await list()
+    const stayed = before.filter((one) => hosted.get(one.shard) === one)
+    return { ...reply, listed: { shards: stayed.map(({ shard }) => shard) } }
+  }
+
   /** Lists the groups of all protocols. Rejects with BrokerError UNAVAILABLE. */
   async listGroups(page: Page): Promise<readonly ListedGroup[]> {
     const listed = await Promise.all(this.groups().map((groups) => groups.list()))

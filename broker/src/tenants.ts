@@ -84,7 +84,6 @@ export function composeTenantSweeper(deps: SweeperDeps, securityOf: SecurityOf):
     const cluster = new ClusterAdministration(metadata, { observe: observeCalls(rpc), securityOf })
     try {
       for (const prefix of prefixesOf(tenant)) {
-        // This waits for every shard to have an owner, so the sessions of none are missed below.
         await messaging.retainedPages(`${prefix}#`, async (messages) => {
           await Promise.all(messages.map(({ address }) => messaging.forgetRetained(address)))
           cleared += messages.length
@@ -92,7 +91,7 @@ export function composeTenantSweeper(deps: SweeperDeps, securityOf: SecurityOf):
         })
         // All pages in one pass, because each pass reads the delayed messages of every tenant.
         for (let after: string | undefined = prefix; after !== undefined; ) {
-          const { items } = await cluster.sessions({
+          const { items, missingShards = 0 } = await cluster.sessions({
             filter: prefix,
             after,
             limit: CLEARED_AT_ONCE,
@@ -101,7 +100,8 @@ export function composeTenantSweeper(deps: SweeperDeps, securityOf: SecurityOf):
             .map(({ clientId }) => clientId)
             .filter((id) => id.startsWith(prefix))
           await Promise.all(names.map((name) => messaging.endSession(name)))
-          cleared += names.length
+          // A shard that moves meanwhile may have more, so it counts as a reason to look again.
+          cleared += names.length + missingShards
           after = names.at(-1)
         }
       }

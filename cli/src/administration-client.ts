@@ -1,7 +1,8 @@
 /** Clients, sessions, subscriptions and retained messages: every broker tells of its own, here they are joined. */
 import { type admin, type JoinedPage, joinPages } from '@robust/proto'
+import { noAnswer } from './answers.ts'
 import { askBroker } from './clients.ts'
-import { brokersOf } from './cluster/leader.ts'
+import { brokersOf, requireLeader } from './cluster/leader.ts'
 import { CliError } from './errors.ts'
 import { exitCodes } from './exit-codes.ts'
 
@@ -105,13 +106,15 @@ async function list<Reply extends { readonly nodeId: string }, Item>(
   page: PageOptions,
   { ask, itemsOf, nameOf }: Listing<Reply, Item>,
 ): Promise<Listed<Item>> {
-  const brokers = await brokersOf(addresses)
-  const replies = await Promise.all(brokers.map(({ address }) => ask(address, page)))
-  const pages = replies.map((reply, at) => {
-    if (reply === undefined) throw unreachable(brokers[at]?.node ?? '')
-    return { node: reply.nodeId, items: itemsOf(reply) }
+  const { nodes = [], shardCount = 0 } = (await requireLeader(addresses)).metadata ?? {}
+  const pages = nodes.map(async ({ nodeId, grpcAddress }) => {
+    const reply = await ask(grpcAddress, page).catch((error: unknown) => {
+      throw error instanceof CliError && error.id === 'NO_ANSWER' ? noAnswer(nodeId) : error
+    })
+    if (reply === undefined) throw unreachable(nodeId)
+    return { ...reply, node: reply.nodeId, items: itemsOf(reply) }
   })
-  return joinPages(pages, page.limit, nameOf)
+  return joinPages(await Promise.all(pages), { ...page, shardCount }, nameOf)
 }
 
 /** False: it is not connected anywhere. */

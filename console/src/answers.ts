@@ -7,6 +7,8 @@ export interface Page<Item> {
   readonly items: readonly Item[]
   /** The value of `after` for the next page; null: this is the last one. */
   readonly next: string | null
+  /** So many shards are not served, and the page lacks what they keep. */
+  readonly missingShards?: number
 }
 
 /** The user who looks, and the broker that answers. */

@@ -114,3 +114,21 @@ describe('robust retained', () => {
     expect(watcher.texts()).toEqual(['v2'])
   })
 })
+
+// This one is the last, because it leaves the cluster broken.
+test('lists say how many shards they lack, and call nothing in those absent', async () => {
+  // Nobody can open the shards of the broker while storage is away.
+  await cluster.robust('cluster', 'kill', 'storage-1')
+  await cluster.robust('cluster', 'kill', 'broker-2')
+  for (const noun of ['session', 'subscription', 'retained']) {
+    await expect
+      .poll(async () => (await cluster.robust(noun, 'list', '--filter', 'none')).stderr, SLOW)
+      .toMatch(/may be incomplete: \d+ shards are not served/)
+  }
+  expect((await cluster.robust('session', 'describe', 'none')).code).toBe(69)
+  const get = (path: string) => fetch(`http://127.0.0.1:${8080 + cluster.offset}/api/v1/${path}`)
+  await expect
+    .poll(async () => (await get('sessions')).json(), SLOW)
+    .toHaveProperty('missingShards')
+  expect((await get('sessions/none')).status).toBe(503)
+})

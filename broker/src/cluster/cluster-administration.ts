@@ -186,8 +186,8 @@ export class ClusterAdministration {
     }: { itemsOf: (reply: Lists[Name]) => Item[]; nameOf: (item: Item) => string },
   ): Promise<JoinedPage<Item>> {
     const replies = await this.#pages(name, page)
-    const pages = replies.map(({ node, reply }) => ({ node, items: itemsOf(reply) }))
-    return joinPages(pages, page.limit, nameOf)
+    const pages = replies.map(({ node, reply }) => ({ ...reply, node, items: itemsOf(reply) }))
+    return joinPages(pages, { ...page, shardCount: this.#metadata.shardCount }, nameOf)
   }
 
   #pages<Name extends keyof Lists>(name: Name, page: Page) {

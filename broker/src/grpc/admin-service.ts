@@ -7,7 +7,7 @@ import { isForeign } from '../core/record.ts'
 import type { PartitionStatus, TopicRecord } from '../core/topics/topic-reader.ts'
 import { answering } from './answering.ts'
 import { createGroupCalls, type GroupCallsOptions } from './group-calls.ts'
-import { type Page, pageOf } from './pages.ts'
+import { listing, type Page, pageOf } from './pages.ts'
 import { createQueueCalls, type QueueCallsOptions } from './queue-calls.ts'
 import { shownMs } from './shown-time.ts'
 
@@ -112,10 +112,10 @@ function createClientCalls({
       if (existed) await audit(actor, 'disconnect', `client ${clientId}`)
       return { existed }
     }),
-    listSessions: answering(async (request: admin.ListRequest) => ({
+    listSessions: listing(administration, async (page) => ({
       nodeId,
       sessions: administration
-        .sessions(pageOf(request))
+        .sessions(page)
         .map((session) => ({ ...session, connectedTo: session.connectedTo ?? '' })),
     })),
     deleteSession: answering(async ({ clientId }: admin.NamedClient, _signal, actor) => {
@@ -123,13 +123,13 @@ function createClientCalls({
       if (existed) await audit(actor, 'delete', `session ${clientId}`)
       return { existed }
     }),
-    listSubscriptions: answering(async (request: admin.ListRequest) => ({
+    listSubscriptions: listing(administration, async (page) => ({
       nodeId,
-      subscriptions: [...administration.subscriptions(pageOf(request))],
+      subscriptions: [...administration.subscriptions(page)],
     })),
-    listRetained: answering(async (request: admin.ListRequest) => {
+    listRetained: listing(administration, async (page) => {
       const messages: admin.RetainedMessage[] = []
-      for await (const message of administration.retained(pageOf(request))) {
+      for await (const message of administration.retained(page)) {
         messages.push({ ...toWireRetained(message), payload: new Uint8Array(0) })
       }
       return { nodeId, messages }

@@ -9,13 +9,13 @@ import type {
 import { tenantOfName } from '../core/tenants.ts'
 import type { TopicReader } from '../core/topics/topic-reader.ts'
 import { answering } from './answering.ts'
-import { type Page, pageOf } from './pages.ts'
+import { listing, type Page, type ShardLists } from './pages.ts'
 
 export interface GroupCallsOptions {
   readonly self: string
   readonly audit: RecordAction
   readonly topics: TopicReader
-  readonly administration: {
+  readonly administration: ShardLists & {
     readonly lags: { of(group: string): admin.LagSample[] }
     listGroups(page: Page): Promise<readonly ListedGroup[]>
     /** Administration of each protocol that has groups. */
@@ -32,9 +32,9 @@ export function createGroupCalls({
   administration,
 }: GroupCallsOptions): Pick<admin.BrokerAdminServer, GroupCall> {
   return {
-    listGroups: answering(async (request: admin.ListRequest) => ({
+    listGroups: listing(administration, async (page) => ({
       nodeId,
-      groups: [...(await administration.listGroups(pageOf(request)))],
+      groups: [...(await administration.listGroups(page))],
     })),
     describeGroup: answering(async ({ name }: admin.NamedGroup) => {
       const found = await first(administration.groups(), (groups) => groups.describe(name))

@@ -187,7 +187,7 @@ function registerCluster(app: FastifyInstance, cluster: ClusterPort): void {
 
 async function clientState(cluster: ClusterPort, clientId: string) {
   const client = await named(clientId, (page) => cluster.clients(page))
-  const session = await named(clientId, (page) => cluster.sessions(page))
+  const session = await named(clientId, (page) => cluster.sessions(page), client === undefined)
   if (client === undefined && session === undefined) {
     throw new ProblemError('not-found', `there is no client ${clientId}`)
   }
@@ -197,16 +197,19 @@ async function clientState(cluster: ClusterPort, clientId: string) {
   return { client, session, subscriptions }
 }
 
-/** The one of exactly that name; lists are of names that contain it. */
+/** The one of exactly that name; lists are of names that contain it. Throws ProblemError when it `isNeeded` and may be hidden. */
 async function named<T extends { readonly clientId: string }>(
   clientId: string,
   list: (page: Page) => Promise<Listed<T>>,
+  isNeeded = true,
 ): Promise<T | undefined> {
   let after: string | undefined = ''
   while (after !== undefined && after < clientId) {
     const page: Listed<T> = await list({ filter: clientId, after, limit: SEARCH_LIMIT })
     const found = page.items.find((item) => item.clientId === clientId)
     if (found !== undefined) return found
+    if (isNeeded && page.missingShards !== undefined)
+      throw new ProblemError('unavailable', `${clientId} may be in a shard that is not served now`)
     after = page.next
   }
   return undefined

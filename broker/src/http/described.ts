@@ -20,6 +20,7 @@ export interface Described {
 export interface Listed<T> {
   readonly items: readonly T[]
   readonly next: string | undefined
+  readonly missingShards?: number
 }
 
 export const paged: FastifySchema = { querystring: pageQuery }
@@ -46,8 +47,8 @@ export function pageOf({
 }
 
 export async function shown<T>(page: Promise<Listed<T>>) {
-  const { items, next } = await page
-  return { items, next: next ?? null }
+  const { items, next, missingShards } = await page
+  return { items, next: next ?? null, missingShards }
 }
 
 export function require(existed: boolean, detail: string): void {

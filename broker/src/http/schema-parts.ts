@@ -28,5 +28,6 @@ export function pageSchema(id: string, item: string) {
     type: ['string', 'null'],
     description: 'What to give as `after` for the next page; null: this is the last one',
   }
-  return record(id, { items: list(ref(item)), next })
+  const missingShards = number('So many shards are not served, and the page lacks what they keep')
+  return record(id, { items: list(ref(item)), next, missingShards }, ['missingShards'])
 }

@@ -10,24 +10,19 @@ import {
   listRetained,
   listSessions,
   listSubscriptions,
-  type OnNode,
   type PageOptions,
 } from '../administration-client.ts'
 import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
-import { type Column, oneLine, tableFor, timeOf } from '../output.ts'
+import { oneLine, tableFor, timeOf } from '../output.ts'
+import { type Shown, show, unserved } from './shown-page.ts'
 
 export interface ListOptions extends TargetOptions {
   readonly filter?: string
   readonly after?: string
   readonly limit?: number
-}
-
-interface Shown<T> {
-  readonly columns: readonly Column[]
-  readonly row: (item: OnNode<T>) => readonly string[]
 }
 
 const LIMIT = 100
@@ -130,8 +125,10 @@ export async function clientShow(
   const named = <T extends { readonly clientId: string }>({ items }: Listed<T>) =>
     items.filter((item) => item.clientId === clientId)
   const [client] = named(await listClients(addresses, page))
-  const [session] = named(await listSessions(addresses, page))
-  if (client === undefined && session === undefined) throw missing(`client ${clientId}`)
+  const sessions = await listSessions(addresses, page)
+  const [session] = named(sessions)
+  if (client === undefined && session === undefined)
+    throw missing(`client ${clientId}`, sessions.missingShards)
   const subscriptions = named(await listSubscriptions(addresses, page))
   const { output, format } = context
   if (format === 'json') {
@@ -174,8 +171,9 @@ export async function sessionShow(
   options: TargetOptions,
 ): Promise<number> {
   const page = { filter: clientId, after: '', limit: 10_000 }
-  const { items } = await listSessions(addressesOf(context, options), page)
-  if (!items.some((session) => session.clientId === clientId)) throw missing(`session ${clientId}`)
+  const { items, missingShards } = await listSessions(addressesOf(context, options), page)
+  if (!items.some((session) => session.clientId === clientId))
+    throw missing(`session ${clientId}`, missingShards)
   return clientShow(context, clientId, options)
 }
 
@@ -225,20 +223,6 @@ export async function retainedDelete(
   return done(context, { topic, deleted: true }, `nothing is retained for ${topic} any more`)
 }
 
-function show<T>(
-  { output, format }: Context,
-  { items, next }: Listed<T>,
-  { columns, row }: Shown<T>,
-): number {
-  if (format === 'json') {
-    output.json({ items, next: next ?? null })
-    return exitCodes.ok
-  }
-  output.print(tableFor({ output, format }, columns, items.map(row)))
-  if (next !== undefined) output.warn(`there may be more: --after ${JSON.stringify(next)}`)
-  return exitCodes.ok
-}
-
 function done({ output, format }: Context, value: object, text: string): number {
   if (format === 'json') output.json(value)
   else output.print(text)
@@ -249,7 +233,12 @@ function pageOf({ filter = '', after = '', limit = LIMIT }: ListOptions): PageOp
   return { filter, after, limit }
 }
 
-function missing(what: string): CliError {
+function missing(what: string, missingShards?: number): CliError {
+  if (missingShards !== undefined) {
+    const message = `whether there is a ${what} is not known: ${unserved(missingShards)}`
+    const hint = 'robust cluster status'
+    return new CliError('UNREACHABLE', { message, hint, exit: exitCodes.unreachable })
+  }
   return new CliError('NO_SUCH_CLIENT', {
     message: `there is no ${what}`,
     exit: exitCodes.notFound,

@@ -10,11 +10,11 @@ import { type Column, tableFor } from '../output.ts'
 import { existingTopic, topicPartitions } from '../topics-client.ts'
 import type { ListOptions } from './clients.ts'
 import { at, done } from './queue.ts'
+import { show } from './shown-page.ts'
 
 const LIMIT = 100
 
 export async function groupList(context: Context, options: ListOptions): Promise<number> {
-  const { output, format } = context
   const { filter = '', after = '', limit = LIMIT } = options
   const addresses = addressesOf(context, options)
   const prefix = await inTenant('')
@@ -23,10 +23,6 @@ export async function groupList(context: Context, options: ListOptions): Promise
     .filter(({ name }) => name.startsWith(prefix))
     .map((item) => ({ ...item, name: item.name.slice(prefix.length) }))
   const next = page.next?.startsWith(prefix) ? page.next.slice(prefix.length) : undefined
-  if (format === 'json') {
-    output.json({ items, next: next ?? null })
-    return exitCodes.ok
-  }
   const columns: Column[] = [
     { title: 'GROUP' },
     { title: 'TYPE', isExtra: true },
@@ -34,12 +30,9 @@ export async function groupList(context: Context, options: ListOptions): Promise
     { title: 'MEMBERS', right: true },
     { title: 'COORDINATOR', isExtra: true },
   ]
-  const rows = items.map(({ name, type, state, members, node }) => [
-    ...[name, type, state, String(members), node],
-  ])
-  output.print(tableFor(context, columns, rows))
-  if (next !== undefined) output.warn(`there may be more: --after ${JSON.stringify(next)}`)
-  return exitCodes.ok
+  const row = ({ name, type, state, members, node }: (typeof items)[number]) =>
+    [name, type, state, members, node].map(String)
+  return show(context, { ...page, items, next }, { columns, row })
 }
 
 export async function groupDescribe(

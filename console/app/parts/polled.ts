@@ -52,6 +52,8 @@ export function usePolled<T>(
         await ask<T>(path, { signal: end.signal }).then(
           (data) => {
             holdsUntilMs = performance.now() + (holdsMs?.(data, isRepeat) ?? FOR_EVER)
+            // The stream need not tell when a missing shard is back.
+            if ((data as Partial<Page<unknown>>).missingShards !== undefined) holdsUntilMs = 0
             setFound({ path, data })
           },
           ({ message: error, status }: RequestError) => {

@@ -59,6 +59,7 @@ interface ListProps<Row> extends Omit<TableProps<Row>, 'rows'> {
 export function List<Row>({ list, placeholder, empty, ...table }: ListProps<Row>) {
   const { data, error, filter, setFilter, next, back } = list
   const rows = data?.items ?? []
+  const missing = data?.missingShards ?? 0
   const isAnything = rows.length > 0 || filter !== ''
   return (
     <section class="list">
@@ -73,8 +74,13 @@ export function List<Row>({ list, placeholder, empty, ...table }: ListProps<Row>
         />
       )}
       {error !== undefined && <p class="problem">{error}</p>}
+      {missing > 0 && (
+        <p class="problem">
+          This list may be incomplete: {missing} of the shards cannot be read now.
+        </p>
+      )}
       {rows.length > 0 && <Table {...table} rows={rows} />}
-      {data !== undefined && rows.length === 0 && (
+      {data !== undefined && rows.length === 0 && missing === 0 && (
         <div class="empty">
           {filter === '' ? empty : <p>Nothing has “{filter}” in its name.</p>}
         </div>

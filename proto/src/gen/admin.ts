@@ -30,6 +30,11 @@ export interface ListRequest {
   details?: boolean | undefined;
 }
 
+/** The broker served these shards all the while that it made a list. Brokers of older versions do not tell. */
+export interface ListedShards {
+  shards: number[];
+}
+
 export interface ListDeparturesReply {
   departures: Departure[];
 }
@@ -138,6 +143,7 @@ export interface ListSessionsReply {
   nodeId: string;
   /** by client id */
   sessions: SessionState[];
+  listed: ListedShards | undefined;
 }
 
 export interface SessionState {
@@ -157,6 +163,7 @@ export interface ListSubscriptionsReply {
   nodeId: string;
   /** by client id, then filter */
   subscriptions: ClientSubscription[];
+  listed: ListedShards | undefined;
 }
 
 export interface ClientSubscription {
@@ -172,6 +179,7 @@ export interface ListRetainedReply {
   nodeId: string;
   /** by address, without payloads */
   messages: RetainedMessage[];
+  listed: ListedShards | undefined;
 }
 
 export interface RetainedMessage {
@@ -447,6 +455,7 @@ export interface ListGroupsReply {
   nodeId: string;
   /** by name */
   groups: GroupSummary[];
+  listed: ListedShards | undefined;
 }
 
 export interface GroupSummary {
@@ -628,6 +637,75 @@ export const ListRequest: MessageFns<ListRequest> = {
     message.after = object.after ?? "";
     message.limit = object.limit ?? 0;
     message.details = object.details ?? undefined;
+    return message;
+  },
+};
+
+function createBaseListedShards(): ListedShards {
+  return { shards: [] };
+}
+
+export const ListedShards: MessageFns<ListedShards> = {
+  encode(message: ListedShards, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.shards.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.shards) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ListedShards {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseListedShards();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.shards.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.shards.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ListedShards>): ListedShards {
+    return ListedShards.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ListedShards>): ListedShards {
+    const message = createBaseListedShards();
+    message.shards = object.shards?.map((e) => e) || [];
     return message;
   },
 };
@@ -1737,7 +1815,7 @@ export const Client: MessageFns<Client> = {
 };
 
 function createBaseListSessionsReply(): ListSessionsReply {
-  return { nodeId: "", sessions: [] };
+  return { nodeId: "", sessions: [], listed: undefined };
 }
 
 export const ListSessionsReply: MessageFns<ListSessionsReply> = {
@@ -1747,6 +1825,9 @@ export const ListSessionsReply: MessageFns<ListSessionsReply> = {
     }
     for (const v of message.sessions) {
       SessionState.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.listed !== undefined) {
+      ListedShards.encode(message.listed, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1780,6 +1861,14 @@ export const ListSessionsReply: MessageFns<ListSessionsReply> = {
             message.sessions.push(SessionState.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.listed = ListedShards.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1799,6 +1888,9 @@ export const ListSessionsReply: MessageFns<ListSessionsReply> = {
     const message = createBaseListSessionsReply();
     message.nodeId = object.nodeId ?? "";
     message.sessions = object.sessions?.map((e) => SessionState.fromPartial(e)) || [];
+    message.listed = (object.listed !== undefined && object.listed !== null)
+      ? ListedShards.fromPartial(object.listed)
+      : undefined;
     return message;
   },
 };
@@ -1931,7 +2023,7 @@ export const SessionState: MessageFns<SessionState> = {
 };
 
 function createBaseListSubscriptionsReply(): ListSubscriptionsReply {
-  return { nodeId: "", subscriptions: [] };
+  return { nodeId: "", subscriptions: [], listed: undefined };
 }
 
 export const ListSubscriptionsReply: MessageFns<ListSubscriptionsReply> = {
@@ -1941,6 +2033,9 @@ export const ListSubscriptionsReply: MessageFns<ListSubscriptionsReply> = {
     }
     for (const v of message.subscriptions) {
       ClientSubscription.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.listed !== undefined) {
+      ListedShards.encode(message.listed, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1974,6 +2069,14 @@ export const ListSubscriptionsReply: MessageFns<ListSubscriptionsReply> = {
             message.subscriptions.push(ClientSubscription.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.listed = ListedShards.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1993,6 +2096,9 @@ export const ListSubscriptionsReply: MessageFns<ListSubscriptionsReply> = {
     const message = createBaseListSubscriptionsReply();
     message.nodeId = object.nodeId ?? "";
     message.subscriptions = object.subscriptions?.map((e) => ClientSubscription.fromPartial(e)) || [];
+    message.listed = (object.listed !== undefined && object.listed !== null)
+      ? ListedShards.fromPartial(object.listed)
+      : undefined;
     return message;
   },
 };
@@ -2113,7 +2219,7 @@ export const ClientSubscription: MessageFns<ClientSubscription> = {
 };
 
 function createBaseListRetainedReply(): ListRetainedReply {
-  return { nodeId: "", messages: [] };
+  return { nodeId: "", messages: [], listed: undefined };
 }
 
 export const ListRetainedReply: MessageFns<ListRetainedReply> = {
@@ -2123,6 +2229,9 @@ export const ListRetainedReply: MessageFns<ListRetainedReply> = {
     }
     for (const v of message.messages) {
       RetainedMessage.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.listed !== undefined) {
+      ListedShards.encode(message.listed, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -2156,6 +2265,14 @@ export const ListRetainedReply: MessageFns<ListRetainedReply> = {
             message.messages.push(RetainedMessage.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.listed = ListedShards.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2175,6 +2292,9 @@ export const ListRetainedReply: MessageFns<ListRetainedReply> = {
     const message = createBaseListRetainedReply();
     message.nodeId = object.nodeId ?? "";
     message.messages = object.messages?.map((e) => RetainedMessage.fromPartial(e)) || [];
+    message.listed = (object.listed !== undefined && object.listed !== null)
+      ? ListedShards.fromPartial(object.listed)
+      : undefined;
     return message;
   },
 };
@@ -5155,7 +5275,7 @@ export const NamedGroup: MessageFns<NamedGroup> = {
 };
 
 function createBaseListGroupsReply(): ListGroupsReply {
-  return { nodeId: "", groups: [] };
+  return { nodeId: "", groups: [], listed: undefined };
 }
 
 export const ListGroupsReply: MessageFns<ListGroupsReply> = {
@@ -5165,6 +5285,9 @@ export const ListGroupsReply: MessageFns<ListGroupsReply> = {
     }
     for (const v of message.groups) {
       GroupSummary.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.listed !== undefined) {
+      ListedShards.encode(message.listed, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -5198,6 +5321,14 @@ export const ListGroupsReply: MessageFns<ListGroupsReply> = {
             message.groups.push(GroupSummary.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.listed = ListedShards.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -5217,6 +5348,9 @@ export const ListGroupsReply: MessageFns<ListGroupsReply> = {
     const message = createBaseListGroupsReply();
     message.nodeId = object.nodeId ?? "";
     message.groups = object.groups?.map((e) => GroupSummary.fromPartial(e)) || [];
+    message.listed = (object.listed !== undefined && object.listed !== null)
+      ? ListedShards.fromPartial(object.listed)
+      : undefined;
     return message;
   },
 };
