@@ -1,10 +1,11 @@
 /** Asks `network-1` of a cluster on this machine. */
+import { type IncomingMessage, request } from 'node:http'
+import { json } from 'node:stream/consumers'
 import { type ClusterState, nodesOf } from '../cluster/state.ts'
 import { CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
 import { type LinkRule, parseRules } from './link-rules.ts'
 
-/** The first `fetch` of a process loads its code within this time, which takes seconds on a busy machine. */
 const ANSWER_MS = 10_000
 
 /**
@@ -21,13 +22,14 @@ export async function askNetwork(
   const [method = '', path = ''] = what.split(' ')
   const url = `http://${state.host}:${network.ports['http']}${path}`
   try {
-    const response = await fetch(url, {
-      method,
-      signal: AbortSignal.timeout(ANSWER_MS),
-      ...(body !== undefined && { body: JSON.stringify(body) }),
+    // `fetch` refuses the ports of other protocols, and an offset may lead to one.
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(url, { method, agent: false, signal: AbortSignal.timeout(ANSWER_MS) }, resolve)
+        .on('error', reject)
+        .end(JSON.stringify(body))
     })
-    const answer: unknown = await response.json()
-    if (!response.ok) throw new Error(JSON.stringify(answer))
+    const answer = await json(response)
+    if (response.statusCode !== 200) throw new Error(JSON.stringify(answer))
     return parseRules(answer)
   } catch (error) {
     throw new CliError('UNREACHABLE', {
