@@ -32,6 +32,8 @@ interface Listed {
 
 async function list(...args: string[]): Promise<Listed> {
   const { stdout, stderr } = await cluster.robust(...args, '-o', 'json')
+  // Shards may move for balance at any time.
+  if (stderr.includes('may be incomplete')) return list(...args)
   expect(stderr).toBe('')
   return JSON.parse(stdout) as Listed
 }
@@ -52,6 +54,7 @@ describe('robust client', () => {
     const shown = await cluster.robust('client', 'show', 'listed-2')
     expect(shown.stdout).toContain('MQTT 5.0')
     expect(shown.stdout).toContain('shown/+')
+    expect(shown.stdout).toMatch(/^client id +listed-2$/m)
     const ended = new Promise((resolve) => open[1]?.mqtt.once('disconnect', resolve))
     expect((await cluster.robust('client', 'kick', 'listed-2')).code).toBe(0)
     expect(await ended).toMatchObject({ reasonCode: 0x98 })

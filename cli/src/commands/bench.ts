@@ -133,7 +133,7 @@ interface Result {
 
 function textOf({ latencyMs: { p50, p99, max }, ...all }: Result): string {
   const { as, size, inFlight, sent, received, sentPerSecond, receivedPerSecond } = all
-  const times = [p50, p99, max].map((ms) => `${ms.toPrecision(3)} ms`)
+  const times = [p50, p99, max].map((ms) => `${Number(ms.toPrecision(3))} ms`)
   const lost = received < sent ? `   ${sent - received} did not arrive` : ''
   return [
     `${as}, ${size} B, ${inFlight} in flight`,

@@ -138,9 +138,9 @@ export async function clientShow(
   const lines = Object.entries({ ...session, ...client, subscriptions: undefined })
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => {
-      const isTime = name.endsWith('Ms') && Number(value) > 0
-      const shown = isTime ? timeOf(Number(value)) : oneLine(String(value))
-      return `${output.paint.dim(name.replace(/Ms$/, '').padEnd(18))} ${shown}`
+      const shown = name.endsWith('Ms') ? value && timeOf(Number(value)) : oneLine(String(value))
+      const words = name.replace(/Ms$/, '').replace(/[A-Z]/g, ' $&').toLowerCase()
+      return `${output.paint.dim(words.padEnd(18))} ${shown || '-'}`
     })
   output.print(lines.join('\n'))
   if (subscriptions.length > 0) {

@@ -71,8 +71,11 @@ export async function resumeNode(
   return changeNode(context, wanted, {
     ...options,
     change: async (state, node) => {
+      // A broker would be back before the event that says why. Other nodes may be needed to record it.
+      const isToldFirst = node.role === 'broker' && nodeState(node) === 'paused'
+      if (isToldFirst) await tell(state, node.name, 'resumed')
       if (!signalNode(node, 'SIGCONT')) throw notRunning(node)
-      await tell(state, node.name, 'resumed')
+      if (!isToldFirst) await tell(state, node.name, 'resumed')
       return { did: 'resumed', node }
     },
   })
@@ -153,7 +156,8 @@ async function changeNode(context: Context, wanted: string, change: Change): Pro
   })
   const state = nodeState(node)
   if (format === 'json') output.json({ node: node.name, did, state, pid: node.pid })
-  else output.print(`${node.name} (pid ${node.pid}): ${did}, ${state} now`)
+  else
+    output.print(`${node.name} (pid ${node.pid}): ${did === state ? '' : `${did}, `}${state} now`)
   return exitCodes.ok
 }
 
