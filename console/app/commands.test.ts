@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
 import {
+  firstCommands,
   followCommands,
   publishCommands,
   queueCommands,
@@ -59,4 +60,10 @@ test('a plain name can be published to and followed by every protocol', () => {
   }
   expect(published[4]?.text).toBe('robust pub --as sqs -- orders -1')
   expect(followCommands('a/#', all).map(({ title }) => title)).toEqual(['MQTT', 'AMQP', 'HTTP'])
+})
+
+test('firstCommands name the ports of this broker', () => {
+  const { client, retained, group } = firstCommands(HERE)
+  for (const text of [client, retained]) expect(text).toContain('-h 127.0.0.1 -p 1000 ')
+  expect(group).toContain('-b 127.0.0.1:1001 ')
 })

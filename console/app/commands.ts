@@ -110,6 +110,17 @@ export function queueCommands(name: string, endpoints: readonly Endpoint[]): rea
   ].flat()
 }
 
+/** Pages that have nothing to show suggest these. */
+export function firstCommands(endpoints: readonly Endpoint[]) {
+  const mqtt = at(endpoints, 'mqtt') ?? { host: 'localhost', port: 1883 }
+  const kafka = at(endpoints, 'kafka') ?? { host: 'localhost', port: 9092 }
+  return {
+    client: `mosquitto_sub -h ${mqtt.host} -p ${mqtt.port} -i my-client -t 'sensors/#'`,
+    retained: `mosquitto_pub -h ${mqtt.host} -p ${mqtt.port} -r -t plant/1/state -m running`,
+    group: `kcat -b ${kafka.host}:${kafka.port} -G billing orders`,
+  }
+}
+
 function at(endpoints: readonly Endpoint[], protocol: string): Endpoint | undefined {
   return endpoints.find((each) => each.protocol === protocol)
 }

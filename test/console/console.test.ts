@@ -349,5 +349,8 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.goto('/queues/orders')
     await page.getByText('bob has no rule to subscribe to queues/orders').waitFor()
     expect(await page.getByRole('button', { name: 'Purge' }).count()).toBe(0)
+    await page.goto('/break-it')
+    for (const name of ['kill broker-1', /(Start a|End the) load/, /Run it for|End the scenario/])
+      expect(await page.getByRole('button', { name }).isDisabled()).toBe(true)
   })
 })

@@ -119,6 +119,7 @@ function Node({
           <button
             type="button"
             key={action}
+            disabled={!visitor().mayChange}
             class={action === 'kill' ? 'danger' : ''}
             aria-label={`${action} ${name}`}
             onClick={() => void run(action)}
@@ -154,7 +155,12 @@ function Load({ load, changed }: { readonly load: LoadState; readonly changed: (
           </div>
         ))}
       </dl>
-      <button type="button" class={isRunning ? '' : 'primary'} onClick={toggle}>
+      <button
+        type="button"
+        class={isRunning ? '' : 'primary'}
+        disabled={!visitor().mayChange}
+        onClick={toggle}
+      >
         {isRunning ? 'End the load' : 'Start a load'}
       </button>
     </div>
@@ -173,7 +179,7 @@ function Links({ links, changed }: Pick<LocalState, 'links'> & { readonly change
     void act(ask('local/cuts', { method: 'DELETE' }), 'Every link is whole').then(changed)
   }
   return (
-    <button type="button" disabled={links === 'whole'} onClick={heal}>
+    <button type="button" disabled={links === 'whole' || !visitor().mayChange} onClick={heal}>
       Heal every link
     </button>
   )
@@ -199,7 +205,9 @@ function Chaos({ chaos, changed }: { readonly chaos: ChaosState; readonly change
             ))}
           </select>
         </label>
-        <button type="submit">{isRunning ? 'End the scenario' : 'Run it for 30 s'}</button>
+        <button type="submit" disabled={!visitor().mayChange}>
+          {isRunning ? 'End the scenario' : 'Run it for 30 s'}
+        </button>
       </form>
       {output === '' ? (
         <p class="faint">

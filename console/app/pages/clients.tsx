@@ -1,6 +1,7 @@
 /** Clients of every protocol, with what they are subscribed to and what waits for them. */
 import { useLocation, useRoute } from 'preact-iso'
-import { events } from '../live.ts'
+import { firstCommands } from '../commands.ts'
+import { endpointsHere, events } from '../live.ts'
 import { act, confirmed } from '../parts/notice.tsx'
 import { BrokerName, Card, Fact, Facts, Head, Time, TryIt } from '../parts/pieces.tsx'
 import { ONCE_MORE, usePaged, usePolled } from '../parts/polled.ts'
@@ -54,8 +55,8 @@ export function ClientsPage() {
         keyOf={({ clientId, node }) => `${clientId} ${node}`}
         empty={
           <TryIt
-            text="Nobody is connected. Any client of MQTT, Kafka, AMQP or SQS will do."
-            command="mosquitto_sub -i my-client -t 'sensors/#'"
+            text="Nobody is connected. Any client of MQTT, Kafka, AMQP, RocketMQ or SQS will do."
+            command={firstCommands(endpointsHere()).client}
           />
         }
         columns={[

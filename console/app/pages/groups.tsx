@@ -2,6 +2,8 @@
 import { useEffect, useState } from 'preact/hooks'
 import { useRoute } from 'preact-iso'
 import type { GroupState, GroupSummary, Page } from '../../src/answers.ts'
+import { firstCommands } from '../commands.ts'
+import { endpointsHere } from '../live.ts'
 import { Chart } from '../parts/chart.tsx'
 import { act } from '../parts/notice.tsx'
 import { Badge, Card, Fact, Facts, Head, TryIt } from '../parts/pieces.tsx'
@@ -23,7 +25,7 @@ export function GroupsPage() {
         empty={
           <TryIt
             text="No group reads a topic. Consumers of a group share the partitions of what they read."
-            command="kcat -b localhost:9092 -G billing orders"
+            command={firstCommands(endpointsHere()).group}
           />
         }
         columns={[

@@ -1,6 +1,8 @@
 /** Messages that are kept for later subscribers, one for each address. */
 import { useState } from 'preact/hooks'
 import type { Page } from '../../src/answers.ts'
+import { firstCommands } from '../commands.ts'
+import { endpointsHere } from '../live.ts'
 import { act, confirmed } from '../parts/notice.tsx'
 import { Card, Time, TryIt } from '../parts/pieces.tsx'
 import { FOR_EVER, usePaged, usePolled } from '../parts/polled.ts'
@@ -41,7 +43,7 @@ export function Retained() {
         empty={
           <TryIt
             text="Nothing is retained. The newest retained message of an address waits for later subscribers."
-            command="mosquitto_pub -r -t plant/1/state -m running"
+            command={firstCommands(endpointsHere()).retained}
           />
         }
         columns={[

@@ -92,6 +92,9 @@ function dataOf(
   return [shown, ...values]
 }
 
+/** The usual steps include quarters, which the labels would round to 0.3 and 0.8. */
+const STEPS = Array.from({ length: 16 }, (_, at) => [1, 2, 5].map((step) => step * 10 ** at)).flat()
+
 function optionsOf(
   place: HTMLElement,
   lines: readonly Line[],
@@ -116,7 +119,7 @@ function optionsOf(
     },
     axes: [
       { ...axis, size: 24, space: 70, values: (_plot, at) => at.map(timeOf) },
-      { ...axis, size: 44, space: 36, values: (_plot, at) => at.map(rate) },
+      { ...axis, size: 44, space: 36, incrs: STEPS, values: (_plot, at) => at.map(rate) },
     ],
     series: [
       {},
