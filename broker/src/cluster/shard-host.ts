@@ -273,6 +273,7 @@ export class ShardHost {
       connections,
       publish,
       losses,
+      hasLease: () => this.#options.placement.leaseValid,
       separatesCopies: this.#options.separatesCopies,
       leaveGroups,
       announce: (change) => announce(shard, epoch, change),

@@ -277,6 +277,7 @@ describe('Messaging', () => {
     const first = await connect(b, name, { will, expirySeconds })
     await first.attached.detach({ publishWill: true, expirySeconds: undefined })
     await cluster.clock.advance(1_000)
+    cluster.stale.add('a')
     await cluster.own(cluster.shardOfSession(name), 'b')
     await connect(b, name)
     await cluster.clock.advance(60_000)

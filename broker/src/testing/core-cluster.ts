@@ -216,6 +216,7 @@ export class CoreCluster {
       storage: this.storage,
       clock: this.clock,
       connections,
+      hasLease: () => !this.stale.has(name),
       publish: (will, givesUp) => node.messaging.publishAndWait(will, { givesUp }),
       losses: {
         messagesMax: (isAway) => this.losses.messagesMax(isAway),

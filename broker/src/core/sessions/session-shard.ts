@@ -49,6 +49,8 @@ export interface SessionShardOptions {
   readonly storage: StorageAdapter
   readonly clock: Clock
   readonly connections: Connections
+  /** This broker is certainly a member, so the shard has not gone to another one unnoticed. */
+  readonly hasLease: () => boolean
   /** Publishes a will through this broker; settles when it is accepted. See `PublishConfirm.givesUp`. */
   readonly publish: (message: Message, givesUp: () => boolean) => Promise<void>
   readonly losses: SessionLosses
@@ -444,9 +446,11 @@ export class SessionShard {
     const { will } = session
     if (will === undefined) return
     // A broker that was paused may have lost the shard, and the client may be back at the new owner.
-    const { writer } = this.#options
-    writer.probe()
-    await writer.lacksRoom()
+    const { writer, hasLease } = this.#options
+    if (!hasLease()) {
+      writer.probe()
+      await writer.lacksRoom()
+    }
     if (this.#stopped || writer.lost) throw new BrokerError('UNAVAILABLE', 'the shard has moved')
     session.will = undefined
     const isBack = () => [...this.#attaching].some((request) => request.session === session.name)

@@ -1,5 +1,5 @@
 import { createMemoryStorage } from '@robust/storage-adapters'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { CoreCluster, messageTo, TestClient, wanting } from '../../testing/core-cluster.ts'
 import type { Will } from './session.ts'
 
@@ -36,3 +36,19 @@ test.each([0, 60])(
     expect([...watcher.client.live, ...watcher.client.inbox]).toEqual(['gone'])
   },
 )
+
+test.each(['storage', 'the Placement Center'])('a will does not wait for %s', async (away) => {
+  const cluster = new CoreCluster(createMemoryStorage(), 1)
+  const { messaging } = cluster.join('a')
+  await cluster.ownAll(() => 'a')
+  const watcher = new TestClient()
+  await messaging.listen({ name: 'watcher', deliver: watcher.deliver.bind(watcher) }, 'wills')
+  const will = { message: messageTo('wills', 'gone'), delaySeconds: 0 }
+  const options = { session: 'w', cleanStart: true, expirySeconds: 0, window: 9, will }
+  const attached = await messaging.attach(options, new TestClient())
+  if (away !== 'storage') cluster.stale.add('a')
+  else vi.spyOn(cluster.storage, 'commit').mockReturnValue(new Promise(() => undefined))
+  void attached.detach({ publishWill: true, expirySeconds: undefined })
+  await cluster.clock.advance(100)
+  expect(watcher.live).toEqual(['gone'])
+})
