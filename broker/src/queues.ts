@@ -156,7 +156,7 @@ function committingOf({ table, router, mappings }: QueueParts, client: QueueClie
 }
 
 function resourcesOf(
-  { metadata, table, clock, mappings, router, exchangeTable, messaging }: QueueParts,
+  { metadata, table, clock, mappings, router, exchangeTable, messaging, placement }: QueueParts,
   client: QueueClient,
   definitions: PlacedQueues,
 ): Omit<QueueResources, 'push' | 'isMember' | 'apply'> {
@@ -200,6 +200,7 @@ function resourcesOf(
       const { message } = fromRecord({ ...record, offset: 0 })
       return messaging.publishBesideQueues(message, { queues: [], ...routing })
     },
+    hasLease: () => placement.leaseValid,
     remove: async (queue) => {
       await client.delete(queueNameOf(queue), tenantOf(queue))
     },

@@ -74,6 +74,8 @@ export interface QueueResources extends CommitResources {
   /** The counts of the queue of this id, for as long as the process lives: they go on when the shard comes back. */
   readonly countsOf: (id: number) => QueueCounts
   readonly check: (queue: string, prepared: PreparedMessage) => void
+  /** This broker is certainly a member, so the shard has not gone to another one unnoticed. */
+  readonly hasLease: () => boolean
   /** Deletes a queue that nobody uses. */
   readonly remove: (queue: string) => Promise<void>
   /** To a consumer, wherever its connection is. Called for each message: it must only queue. */
@@ -462,7 +464,10 @@ export class QueueShard implements HostedQueues {
       push,
       isMember,
       clock,
-      onCount: (count, isLost) => this.#temporary.consumed(name, count, isLost),
+      onCount: (count, isLost) => {
+        this.#usedAtMs.delete(name)
+        this.#temporary.consumed(name, count, isLost)
+      },
     })
     consumers.restore()
     this.#opened.set(name, queue)
@@ -477,6 +482,7 @@ export class QueueShard implements HostedQueues {
     if (this.#opened.get(queue.name) !== queue) return
     this.#opened.delete(queue.name)
     this.#queues.delete(queue.name)
+    this.#usedAtMs.delete(queue.name)
   }
 
   /** Staged with the deletion of its definition. */
@@ -547,7 +553,8 @@ export class QueueShard implements HostedQueues {
       }
       const sinceMs = this.#usedAtMs.get(name) ?? nowMs
       this.#usedAtMs.set(name, sinceMs)
-      if (nowMs - sinceMs < idleMs) continue
+      // No fence stops this deletion, and after a pause the queue may be in use at its next owner.
+      if (nowMs - sinceMs < idleMs || !this.#options.hasLease()) continue
       this.#usedAtMs.delete(name)
       this.#options.remove(name).catch((error: unknown) => this.#failed(error))
     }

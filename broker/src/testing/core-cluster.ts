@@ -248,6 +248,7 @@ export class CoreCluster {
     })
     const queues = node.queues.host({
       writer,
+      hasLease: () => !this.stale.has(name),
       storage: this.storage,
       announce: (change) => this.#announceShard(shard, epoch, change),
       onError: (error) => node.errors.push(error),

@@ -141,6 +141,7 @@ export class CoreQueues {
 
   host(parts: {
     readonly writer: ShardWriter
+    readonly hasLease: () => boolean
     readonly storage: StorageAdapter
     readonly announce: (change: ShardChange) => Promise<void>
     readonly onError: (error: Error) => void

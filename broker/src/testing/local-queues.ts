@@ -73,6 +73,7 @@ export class LocalQueues implements Queues {
       apply: () => undefined,
       announce: () => Promise.resolve(),
       isMember: () => true,
+      hasLease: () => true,
       check: () => undefined,
       onError: (error) => this.errors.push(error),
     })

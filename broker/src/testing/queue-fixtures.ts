@@ -103,6 +103,7 @@ export class QueueBench {
       apply: () => undefined,
       announce: () => Promise.resolve(),
       isMember: () => true,
+      hasLease: () => true,
       check: (_name, prepared) => this.checked.push(prepared),
       onError: (error) => this.errors.push(error),
     })

@@ -520,6 +520,49 @@ test('a queue that nobody uses goes when its policy says so, and not before', as
   expect(a.queues.client.get(queue)).toBeUndefined()
 })
 
+describe('a queue whose policy lets it expire stays', () => {
+  const change = { policy: { idleMs: 5_000 } }
+  let queue: string
+
+  beforeEach(async () => {
+    queue = await queueAt('b', change)
+    await cluster.clock.advance(4_000)
+  })
+
+  test('when it is idle only for an owner that was replaced unawares', async () => {
+    cluster.stale.add('b')
+    await cluster.own(shardOfQueue(queue), 'a')
+    await ConsumerProbe.open(a, { queue })
+    await cluster.clock.advance(20_000)
+    expect(a.queues.client.get(queue)).toBeDefined()
+  })
+
+  test('when the one before it of that name was idle', async () => {
+    await a.queues.client.delete(queue)
+    await a.queues.client.create(queue, change)
+    await cluster.clock.advance(4_000)
+    expect(a.queues.client.get(queue)).toBeDefined()
+  })
+
+  test('when it has a lifetime too, and the one before it has expired', async () => {
+    const lifetime = { exclusiveTo: undefined, untilUnused: false, ...change.policy }
+    for (let made = 0; made < 2; made++) {
+      await a.queues.client.create('own', { ...change, lifetime })
+      await sendTo(a, 'own', '1')
+      await cluster.clock.advance(4_000)
+      expect(await readyIn('own')).toBe(1)
+      await cluster.clock.advance(4_000)
+    }
+  })
+
+  test('when it has had a consumer for a moment', async () => {
+    const probe = await ConsumerProbe.open(a, { queue })
+    probe.consumer.close()
+    await cluster.clock.advance(4_000)
+    expect(a.queues.client.get(queue)).toBeDefined()
+  })
+})
+
 test.each([
   ['a move', 0],
   ['a crash', 0],
