@@ -46,6 +46,7 @@ function bench() {
       queues,
       exchanges,
       sweeper,
+      placement: changes.placement,
       definitions: new PlacedQueues(changes, goesWithQueue(table)),
     }
   }
@@ -164,6 +165,11 @@ describe('composeExchanges', () => {
     await done(one.exchanges.unbind(toQueue('x', 'r')))
     expect(kinds()).toEqual(['exchange never bound', 'exchange x'])
     for (const { table } of [one, two]) table.forget('reply')
+    // A broker that wakes from a pause lets queues expire which are in use at their next owners.
+    two.placement.leaseValid = false
+    await clock.advance(2_000)
+    expect(kinds()).toContain('exchange x')
+    two.placement.leaseValid = true
     await clock.advance(2_000)
     expect(kinds()).toEqual(['exchange never bound'])
     for (const { sweeper } of [one, two]) sweeper.stop()

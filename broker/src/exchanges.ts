@@ -17,7 +17,7 @@ import type { QueueRoutes } from './core/queues/queues.ts'
 
 export interface ExchangeParts {
   readonly metadata: MetadataCache
-  readonly placement: Pick<PlacementClient, 'ask'>
+  readonly placement: Pick<PlacementClient, 'ask' | 'leaseValid'>
   readonly mesh: Pick<PeerMesh, 'allKnow'>
   readonly clock: Clock
   readonly table: ExchangeTable

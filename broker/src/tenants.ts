@@ -1,6 +1,6 @@
 /** Tenants, composed: their limits and exports follow the metadata, and deleted ones are emptied. */
 
-import type { ResourceChanges } from './cluster/change-resources.ts'
+import type { SweeperChanges } from './cluster/change-resources.ts'
 import { ClusterAdministration, type SecurityOf } from './cluster/cluster-administration.ts'
 import type { MetadataCache } from './cluster/metadata-cache.ts'
 import { systemClock } from './cluster/system-clock.ts'
@@ -38,11 +38,11 @@ export function followExports(resources: Resources, onChange: () => void): Tenan
   return exports
 }
 
-interface SweeperDeps extends Omit<ResourceChanges, 'clock'> {
+interface SweeperDeps extends Omit<SweeperChanges, 'clock'> {
   readonly queues: { readonly client: TenantSweeperOptions['queues'] }
   readonly messaging: Messaging
   readonly hosted: ShardClientOptions['hosted']
-  readonly mesh: ResourceChanges['mesh'] & ShardClientOptions['peers']
+  readonly mesh: SweeperChanges['mesh'] & ShardClientOptions['peers']
   readonly rpc: NamedLatencies
   readonly log: BrokerLog
 }

@@ -26,6 +26,18 @@ export interface TenantChanges extends ResourceChanges {
   readonly tenant: string
 }
 
+export interface SweeperChanges extends ResourceChanges {
+  readonly placement: Pick<PlacementClient, 'ask' | 'leaseValid'>
+}
+
+/**
+ * The owner of the first shard sweeps, once it knows everything: only then what is not known is gone. It needs its lease, since
+ * a broker that wakes from a pause runs its timers before it hears any news.
+ */
+export function isSweeper({ metadata, placement }: SweeperChanges): boolean {
+  return metadata.knows(0) && metadata.owner(0)?.node === metadata.self && placement.leaseValid
+}
+
 const CALL_MS = 2_000
 const BY_MAX = 255
 /** A broker that does not hear of changes for so long is about to be removed, or loads everything anew. */

@@ -8,7 +8,7 @@ import type { ExchangeTable } from '../core/exchanges/exchange-table.ts'
 import { removalWith } from '../core/exchanges/removal.ts'
 import type { Timer } from '../core/ports/clock.ts'
 import type { KnownResource } from '../core/ports/resources.ts'
-import { changeResources, type ResourceChanges } from './change-resources.ts'
+import { changeResources, isSweeper, type SweeperChanges } from './change-resources.ts'
 import { removalChanges } from './exchange-definitions.ts'
 import { BINDING, bindingOf } from './exchange-directory.ts'
 
@@ -20,7 +20,7 @@ const LOOKS_PER_SEARCH = 300
 const BINDINGS_AT_ONCE = 1_000
 const PAUSE_MS = 20
 
-export interface ExchangeSweeperOptions extends ResourceChanges {
+export interface ExchangeSweeperOptions extends SweeperChanges {
   readonly table: ExchangeTable
   readonly onError: (error: Error) => void
 }
@@ -53,14 +53,8 @@ export class ExchangeSweeper {
     this.#timer?.cancel()
   }
 
-  /** The owner of the first shard does it, once it knows everything: only then what is not known is gone. */
-  get #isMine(): boolean {
-    const { metadata } = this.#options
-    return metadata.knows(0) && metadata.owner(0)?.node === metadata.self
-  }
-
   async #look(): Promise<void> {
-    if (!this.#isMine) return
+    if (!isSweeper(this.#options)) return
     const { table } = this.#options
     for (const exchange of [...table.unused()]) {
       const { tenant } = exchange
@@ -85,7 +79,7 @@ export class ExchangeSweeper {
       if (orphans.length > 0) await changeResources(this.#options, orphans)
       orphans = []
       await new Promise<void>((resolve) => clock.after(PAUSE_MS, resolve))
-      if (this.#isStopped || !this.#isMine) return
+      if (this.#isStopped || !isSweeper(this.#options)) return
     }
     if (orphans.length > 0) await changeResources(this.#options, orphans)
   }

@@ -100,3 +100,16 @@ test("TenantSweeper deletes the rights that the tenant's users have in other ten
   await clock.advance(5_000)
   expect([...one.metadata.resources.list('tenant-permission')]).toMatchObject([{ name: 'bob' }])
 })
+
+test('TenantSweeper deletes nothing without its lease, since the tenant may have been made anew', async () => {
+  const { clock, placement, join } = bench()
+  const one = join('b1')
+  one.placement.leaseValid = false
+  void changeResources(one, [put('tenant', '', 'shop', { isDeleted: true })])
+  placement.own(0, 'b1')
+  await clock.advance(5_000)
+  expect(placement.names()).toHaveLength(1)
+  one.placement.leaseValid = true
+  await clock.advance(5_000)
+  expect(placement.names()).toEqual([])
+})

@@ -10,7 +10,7 @@ import type { Timer } from '../core/ports/clock.ts'
 import type { KnownResource, Resources } from '../core/ports/resources.ts'
 import type { Queues } from '../core/queues/queues.ts'
 import { TENANT, TENANT_EXPORT, tenantIn } from '../core/tenant-directory.ts'
-import { changeResources, type ResourceChanges } from './change-resources.ts'
+import { changeResources, isSweeper, type SweeperChanges } from './change-resources.ts'
 import { BINDING, EXCHANGE } from './exchange-directory.ts'
 import { POLICY_KINDS } from './policy-directory.ts'
 import { PlacedTopics } from './topic-definitions.ts'
@@ -38,7 +38,7 @@ const KINDS = [
   'group-config',
 ]
 
-export interface TenantSweeperOptions extends ResourceChanges {
+export interface TenantSweeperOptions extends SweeperChanges {
   readonly queues: Pick<Queues, 'list' | 'delete'>
   /** Deletes some of what shards keep for the tenant. Resolves with 0 when there was nothing left. */
   readonly clearShards: (tenant: string) => Promise<number>
@@ -88,10 +88,7 @@ export class TenantSweeper {
   }
 
   async #look(): Promise<void> {
-    const { metadata } = this.#options
-    // Only who knows everything knows that nothing is left.
-    const isMine = metadata.knows(0) && metadata.owner(0)?.node === metadata.self
-    if (!isMine) return
+    if (!isSweeper(this.#options)) return
     for (const tenant of [...this.#marked]) await this.#empty(tenant)
   }
 

@@ -43,7 +43,7 @@ export class FakePlacement {
       allKnow: async (index: number) => void (await Promise.all(everybody(index))),
       everyoneSpeaks: () => true,
     }
-    return { metadata, placement: { ask }, mesh, clock: this.#clock }
+    return { metadata, placement: { ask, leaseValid: true }, mesh, clock: this.#clock }
   }
 
   /** Gives the shard to the broker. */
