@@ -1,3 +1,5 @@
+// Long, and one idea: what sessions and publishers are promised, wherever their shards are.
+
 import { createMemoryStorage } from '@robust/storage-adapters'
 import { beforeEach, describe, expect, test } from 'vitest'
 import {
