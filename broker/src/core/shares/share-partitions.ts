@@ -9,6 +9,7 @@ import {
   batchAttribute,
   nextOffset,
   type StorageAdapter,
+  type StoredRecord,
 } from '@robust/storage-adapters'
 import { BrokerError } from '../errors.ts'
 import type { HostedShard, HostedShards } from '../hosted-shard.ts'
@@ -17,6 +18,7 @@ import { groupOfShareKey, shareKey } from '../logs/log-keys.ts'
 import type { PartitionLog } from '../logs/partition-log.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Directory } from '../ports/directory.ts'
+import { hashOf } from '../shard-hash.ts'
 import { decodeJson, encodeJson } from '../stored.ts'
 import { partitionOf, type Topic } from '../topics/topic.ts'
 import {
@@ -41,6 +43,18 @@ export interface SharePlace {
   readonly topic: Topic
   readonly partition: number
   readonly group: string
+}
+
+/**
+ * Names the dead letter of a record in the same way at every owner. The time is in it because a shard that has lost data
+ * gives offsets again. A log stores all its tokens in one value, which long names of groups would swell.
+ */
+export function letterName(
+  { topic, partition, group }: SharePlace,
+  { offset, timestamp }: StoredRecord,
+  round: number,
+): string {
+  return `${topic.id}/${partition}/${offset}@${timestamp}/${hashOf(group)}@${round}`
 }
 
 /** Which group it is, of those that had its name, and where it was told to begin. */

@@ -35,8 +35,7 @@ export async function keepIn(
   const sent: ReturnType<typeof sentOf>[] = []
   for (const letter of letters) {
     const properties = withProperties(letter.properties, { [PROPERTY.delayLevel]: '0' })
-    // Two groups may give up the same message, and a queue that is bound to both their topics wants both letters.
-    const token = `${MOVE_TOKEN}${topic.id}/${letter.token ?? randomUUID()}`
+    const token = `${MOVE_TOKEN}${letter.token ?? randomUUID()}`
     const content = { ...letter, properties, token }
     // The letter was acknowledged once, so no limit for producers may refuse it. Records that are due meet none.
     if (faultIn({ ...place, contents: [content] }) === undefined) sent.push(sentOf(content))

@@ -338,6 +338,24 @@ describe('a dead letter', () => {
     expect(bodies(await take('x', { name: 'TRANS_CHECK_MAX_TIME_TOPIC' }))).toEqual(['half'])
   })
 
+  test('is written for a message that has the offset of one that storage has lost', async () => {
+    let kept: readonly Uint8Array[] = []
+    for (const body of ['lost', 'newer']) {
+      // The queue and its group are set back to the same moment, and the dead letters are not.
+      bench = await new RocketMqBench().start()
+      for (const name of ['orders', '%DLQ%g']) bench.topic(name)
+      const log = () => bench.logs.log(`topic/${topicOf('%DLQ%g').id}/0`)
+      await take('none')
+      await bench.logs.append(await log(), ...kept)
+      await bench.own()
+      await bench.logs.clock.advance(kept.length)
+      await send(body)
+      await ack((await take('one'))[0] as Received, 'one', 'reject')
+      kept = (await (await log()).read(0, { bytesMax: PULL_BYTES })).batches
+    }
+    expect(await letters()).toEqual(['lost', 'newer'])
+  })
+
   test.each(['rewind', 'unshare'] as const)('is written anew after %s', async (call) => {
     await send('bad')
     const place = { group: 'g', topic: topicOf('orders').id, partition: 0, offset: 0 }

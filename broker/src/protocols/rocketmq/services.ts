@@ -1,6 +1,7 @@
 /** Everything that handlers use, made of what the broker gives. */
 import type { Clock } from '../../core/ports/clock.ts'
 import type { ShardServices } from '../../core/shard-services.ts'
+import { letterName } from '../../core/shares/share-partitions.ts'
 import type { TopicLogs } from '../../core/topics/topic-logs.ts'
 import type { ProtocolLatencies } from '../shared/protocol-server.ts'
 import { type Services, shardOfGroup } from './call.ts'
@@ -123,22 +124,18 @@ function groupsOf(
     retriesOf: async (group) => (await services().groups.settings(services(), group)).retriesMax,
     commit: (group, offset) =>
       services().calls.ask(shardOf(group), ['commit', { group, offsets: [offset] }]),
-    bury: ({ group, topic, partition }, records, round) => {
+    bury: (from, records, round) => {
       const letters = records.map((record) => {
         const content = toContent(record)
         // The dashboard sends a dead letter again by these two. The producer's id finds it whichever brokers there are by then.
         const id = propertyIn(content.properties, PROPERTY.uniqueKey)
         const properties = withProperties(content.properties, {
-          [PROPERTY.retryTopic]: topic.name,
+          [PROPERTY.retryTopic]: from.topic.name,
           ...(id !== undefined && { [PROPERTY.originMessageId]: id }),
         })
-        return {
-          ...content,
-          properties,
-          token: `${topic.id}/${partition}/${record.offset}@${round}`,
-        }
+        return { ...content, properties, token: letterName(from, record, round) }
       })
-      return bury(services(), group, letters)
+      return bury(services(), from.group, letters)
     },
   }
 }
