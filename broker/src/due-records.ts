@@ -37,7 +37,7 @@ export function dueRecord(place: Place, record: NewRecord): Message {
   // It is sent again when an owner dies. The partition tells that by the token, which its next owner finds in the record.
   const token = textHeader(record, HEADER.movedFrom) ?? `${MOVE_TOKEN}${randomUUID()}`
   const named = withHeader(record, [HEADER.movedFrom, Buffer.from(token)])
-  return { ...messageWith(topic, named), address: dueAddress(place), payload: NO_BYTES, token }
+  return { ...messageWith(topic, named), address: dueAddress(place), payload: NO_BYTES }
 }
 
 /** Resolves when a message whose time has come is with everyone who may have it. */

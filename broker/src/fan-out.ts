@@ -26,9 +26,10 @@ import type { Topics } from './core/topics/topics.ts'
 const NO_BYTES = Buffer.alloc(0)
 const REPLY_TO = 'reply-to'
 
-/** A record that a broker itself writes to a partition, on its way there. */
+/** A record that a broker itself writes to a partition, on its way there. The partition takes each token once. */
 export function messageWith(topic: Topic, record: NewRecord): Message {
-  return messageOf(topic, record, verbatim(record))
+  const token = textHeader(record, HEADER.movedFrom) ?? ''
+  return { ...messageOf(topic, record, verbatim(record)), token }
 }
 
 type RelayParts = Omit<FunctionParts, 'announce'> & { readonly logs: LogShard }

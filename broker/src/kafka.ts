@@ -115,7 +115,7 @@ function kafkaTenant(parts: KafkaParts, tenant: string): KafkaTenant {
       partitions: new SharePartitions({
         ...given,
         limits: (group) => groupConfigs.shareLimits(group),
-        bury: (place, givenUp) => letters.bury(place, givenUp),
+        bury: (...given) => letters.bury(...given),
       }),
     },
     groupConfigs,

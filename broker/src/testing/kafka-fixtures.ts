@@ -1,5 +1,5 @@
 /** Kafka's connections over real logs in virtual time: a test is the client, and knows every byte. */
-import { encodeRecordBatch, type StorageAdapter, StorageError } from '@robust/storage-adapters'
+import { type StorageAdapter, StorageError } from '@robust/storage-adapters'
 import { BrokerError } from '../core/errors.ts'
 import type { HostedShard, HostedShards } from '../core/hosted-shard.ts'
 import { DEFAULT_LOG_POLICY, type LogPolicy } from '../core/logs/log-policy.ts'
@@ -15,6 +15,7 @@ import {
   type TopicShape,
 } from '../core/topics/topic-logs.ts'
 import { Topics } from '../core/topics/topics.ts'
+import { messageWith } from '../fan-out.ts'
 import type { Services } from '../protocols/kafka/call.ts'
 import { type Api, isFlexible } from '../protocols/kafka/codec/api.ts'
 import { API_VERSIONS } from '../protocols/kafka/codec/log-apis.ts'
@@ -445,7 +446,8 @@ export class KafkaBench {
       ),
       keep: async (topic, partition, record) => {
         const served = await topics.serve(topic, partition)
-        await served?.appendBatches(encodeRecordBatch([record], { baseOffset: 0, leaderEpoch: 0 }))
+        const { token } = messageWith(topic, record)
+        await new Promise((done) => served?.append(record, done, { token }))
       },
     })
     const coordinator = new Coordinator({
@@ -475,7 +477,7 @@ export class KafkaBench {
         partitions: new SharePartitions({
           ...given,
           limits: (group) => this.groupConfigs.shareLimits(group),
-          bury: (place, givenUp) => this.letters?.() ?? letters.bury(place, givenUp),
+          bury: (...given) => this.letters?.() ?? letters.bury(...given),
         }),
         sessions: new ShareSessions(),
         recordOf: (group) => coordinator.shareRecordOf(group),

@@ -1,7 +1,7 @@
 // Settings of share groups, and their dead letters (KIP-1191).
 
 import { openRecordBatch } from '@robust/storage-adapters'
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { KafkaBench, type KafkaClient } from '../../testing/kafka-fixtures.ts'
 import { type BatchOptions, batchOf } from '../../testing/log-fixtures.ts'
 import { settle } from '../../testing/virtual-clock.ts'
@@ -21,17 +21,19 @@ const [ACCEPT, RELEASE, REJECT, RENEW] = [1, 2, 3, 4]
 let bench: KafkaBench
 let client: KafkaClient
 let epochs: Map<string, number>
+let group: string
 
 beforeEach(async () => {
   bench = await new KafkaBench().start()
   bench.topic('orders', 2)
   client = await bench.connect()
   epochs = new Map()
+  group = 'g'
 })
 
 async function set(settings: Readonly<Record<string, string>>): Promise<void> {
   const configs = Object.entries(settings).map(([name, value]) => ({ name, value, operation: 0 }))
-  const resources = [{ resourceType: 32, resourceName: 'g', configs }]
+  const resources = [{ resourceType: 32, resourceName: group, configs }]
   const asked = { resources, validateOnly: false }
   const { results } = await client.ask(INCREMENTAL_ALTER_CONFIGS, 1, asked)
   expect(results[0]?.errorCode).toBe(ERROR.NONE)
@@ -59,7 +61,7 @@ async function end(producerId: number, commit: boolean): Promise<void> {
 }
 
 async function join(): Promise<void> {
-  const joining = { groupId: 'g', memberId: 'm', memberEpoch: 0, rackId: null }
+  const joining = { groupId: group, memberId: 'm', memberEpoch: 0, rackId: null }
   const asked = { ...joining, subscribedTopicNames: ['orders'] }
   expect((await client.ask(SHARE_GROUP_HEARTBEAT, 1, asked)).errorCode).toBe(ERROR.NONE)
 }
@@ -73,7 +75,7 @@ function next(memberId: string): number {
 /** Offsets of what the member is given. */
 async function take(memberId = 'm'): Promise<number[]> {
   const { topics } = await client.ask(SHARE_FETCH, 2, {
-    groupId: 'g',
+    groupId: group,
     memberId,
     shareSessionEpoch: next(memberId),
     maxWaitMs: 0,
@@ -98,7 +100,7 @@ async function say(offset: number, type = ACCEPT): Promise<number | undefined> {
   const batch = { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [type] }
   const partitions = [{ index: 0, acknowledgementBatches: [batch] }]
   const { topics } = await client.ask(SHARE_ACKNOWLEDGE, 2, {
-    groupId: 'g',
+    groupId: group,
     memberId: 'm',
     shareSessionEpoch: next('m'),
     isRenewAck: type === RENEW,
@@ -238,6 +240,7 @@ describe('dead letters', () => {
       '__dlq.errors.group': 'g',
       '__dlq.errors.delivery.count': String(count),
       '__dlq.errors.message': message,
+      'moved-from': expect.any(String),
     }
   }
 
@@ -299,6 +302,55 @@ describe('dead letters', () => {
       expect(bench.services.topics.get('dlq.none')).toBeUndefined()
     },
   )
+
+  describe('of the same record', () => {
+    async function reject(): Promise<void> {
+      epochs.clear()
+      await join()
+      expect(await take()).toContain(0)
+      await say(0, REJECT)
+      await bench.logs.commit()
+    }
+
+    beforeEach(() => {
+      bench.topic('dlq.orders')
+      bench.settings.set('dlq.orders', ENABLED)
+    })
+
+    test('are one if the owner goes before it has noted the first', async () => {
+      const target = await served('dlq.orders')
+      const append = target.append.bind(target)
+      vi.spyOn(target, 'append').mockImplementation((record, _, marks) =>
+        append(record, () => undefined, marks),
+      )
+      await reject()
+      expect(await letters()).toHaveLength(1)
+      await bench.logs.clock.advance(5)
+      await bench.own()
+      await reject()
+      expect(await letters()).toHaveLength(1)
+      expect(await progress()).toMatchObject({ startOffset: 1 })
+    })
+
+    test('are two for two groups', async () => {
+      await reject()
+      group = 'h'
+      await set({ 'errors.deadletterqueue.topic.name': 'dlq.orders' })
+      await reject()
+      expect(await letters()).toHaveLength(2)
+    })
+
+    test('are two if the group was set back', async () => {
+      await reject()
+      const leaving = { groupId: group, memberId: 'm', memberEpoch: -1, rackId: null }
+      await client.ask(SHARE_GROUP_HEARTBEAT, 1, { ...leaving, subscribedTopicNames: null })
+      const topics = [{ topicName: 'orders', partitions: [{ index: 0, startOffset: 0 }] }]
+      await client.ask(ALTER_SHARE_GROUP_OFFSETS, 0, { groupId: group, topics })
+      await bench.logs.clock.advance(1)
+      await reject()
+      expect(await letters()).toHaveLength(2)
+    })
+  })
 
   test('that are not written yet are given once more by the next owner', async () => {
     bench.topic('dlq.orders')

@@ -3,9 +3,12 @@
  * topic that the group names, if that topic is meant for them. The topic is not made; without one the records are gone.
  */
 import { BrokerError } from '../../../core/errors.ts'
+import { MOVE_TOKEN } from '../../../core/message.ts'
 import type { Clock } from '../../../core/ports/clock.ts'
+import { HEADER, withHeader } from '../../../core/queues/headers.ts'
 import {
   type GivenUp,
+  letterName,
   type NewRecord,
   recordsWithin,
   type SharePlace,
@@ -20,7 +23,7 @@ export interface ShareLettersOptions {
   readonly groupConfigs: GroupConfigs
   readonly clock: Clock
   readonly log: RateLimitedLog
-  /** Resolves when the record is durable in the partition, whoever owns it. May reject. */
+  /** Resolves when the record is durable in the partition, whoever owns it, which takes each `moved-from` once. May reject. */
   readonly keep: (topic: Topic, partition: number, record: NewRecord) => Promise<void>
 }
 
@@ -40,7 +43,7 @@ export class ShareLetters {
   }
 
   /** Resolves when they are written, or dropped. Rejects when that must be tried again. */
-  async bury(place: SharePlace, givenUp: readonly GivenUp[]): Promise<void> {
+  async bury(place: SharePlace, givenUp: readonly GivenUp[], round: number): Promise<void> {
     const { groupConfigs, log } = this.#options
     const { deadLetters: name, copiesRecord } = groupConfigs.shares(place.group)
     const target = this.#targetOf(name)
@@ -57,9 +60,11 @@ export class ShareLetters {
       throw new BrokerError('UNAVAILABLE', 'another broker has the partition')
     for (const run of givenUp) {
       for await (const records of recordsWithin(served, run, { withBlanks: true })) {
-        const letters = records.map((record) =>
-          this.#letterOf({ ...place, run, record }, copiesRecord),
-        )
+        const letters = records.map((record) => {
+          const letter = this.#letterOf({ ...place, run, record }, copiesRecord)
+          const token = `${MOVE_TOKEN}${letterName(place, record, round)}`
+          return withHeader(letter, [HEADER.movedFrom, Buffer.from(token)])
+        })
         const partition = place.partition % target.partitions
         await Promise.all(letters.map((letter) => this.#options.keep(target, partition, letter)))
       }
