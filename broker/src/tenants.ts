@@ -78,15 +78,16 @@ function remainsDeleter({ metadata, hosted, mesh }: SweeperDeps) {
 export function composeTenantSweeper(deps: SweeperDeps, securityOf: SecurityOf): TenantSweeper {
   const { metadata, messaging, queues, rpc, log } = deps
   const deleteAllRemains = remainsDeleter(deps)
-  const clearShards = async (tenant: string): Promise<number> => {
+  const clearShards = async (tenant: string, isDue: () => boolean): Promise<number> => {
     // Delayed messages go first, because one that falls due can leave a retained message.
     let cleared = await deleteAllRemains(tenant)
     const cluster = new ClusterAdministration(metadata, { observe: observeCalls(rpc), securityOf })
     try {
       for (const prefix of prefixesOf(tenant)) {
         await messaging.retainedPages(`${prefix}#`, async (messages) => {
-          await Promise.all(messages.map(({ address }) => messaging.forgetRetained(address)))
           cleared += messages.length
+          if (!isDue()) return false
+          await Promise.all(messages.map(({ address }) => messaging.forgetRetained(address)))
           return true
         })
         // All pages in one pass, because each pass reads the delayed messages of every tenant.
@@ -96,6 +97,7 @@ export function composeTenantSweeper(deps: SweeperDeps, securityOf: SecurityOf):
             after,
             limit: CLEARED_AT_ONCE,
           })
+          if (!isDue()) return 1
           const names: string[] = items
             .map(({ clientId }) => clientId)
             .filter((id) => id.startsWith(prefix))

@@ -12,7 +12,7 @@ function bench() {
   const clock = new VirtualClock()
   const placement = new FakePlacement(clock)
   const errors: Error[] = []
-  const join = (name: string) => {
+  const join = (name: string, clearShards = async () => 0) => {
     const changes = placement.join(name)
     const table = new QueueTable()
     followQueues(changes.metadata.resources, table)
@@ -25,7 +25,7 @@ function bench() {
       },
     }
     const onError = (error: Error) => errors.push(error)
-    const sweeper = new TenantSweeper({ ...changes, queues, onError, clearShards: async () => 0 })
+    const sweeper = new TenantSweeper({ ...changes, queues, onError, clearShards })
     sweeper.start()
     return { ...changes, sweeper }
   }
@@ -112,4 +112,20 @@ test('TenantSweeper deletes nothing without its lease, since the tenant may have
   one.placement.leaseValid = true
   await clock.advance(5_000)
   expect(placement.names()).toEqual([])
+})
+
+test('TenantSweeper that was held up leaves a namesake of the tenant alone', async () => {
+  const { clock, placement, join } = bench()
+  const one = join('b1', () => new Promise((resolve) => clock.after(10_000, () => resolve(0))))
+  const two = join('b2')
+  void changeResources(one, [put('tenant', '', 'shop', { isDeleted: true })])
+  placement.own(0, 'b1')
+  await clock.advance(1_000)
+  placement.own(0, 'b2')
+  await clock.advance(1_000)
+  expect(placement.names()).toEqual([])
+  void changeResources(two, [put('tenant', '', 'shop', {}), put('exchange', 'shop', 'x', {})])
+  placement.own(0, 'b1')
+  await clock.advance(20_000)
+  expect(placement.names()).toHaveLength(2)
 })

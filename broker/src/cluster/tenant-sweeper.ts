@@ -1,10 +1,9 @@
 /**
  * Deletes everything in tenants that are marked as deleted: queues, topics, sessions, retained and delayed messages, groups,
  * users and all definitions; then the tenant itself. One broker does it at a time, and the next one goes on when that broker has
- * gone. Two at once do no harm.
+ * gone. A broker that was held up may find a namesake of the tenant, so it asks before each step whether to go on.
  */
 
-import type { placement } from '@robust/proto'
 import { USER_KINDS, userOfResource } from '@robust/proto'
 import type { Timer } from '../core/ports/clock.ts'
 import type { KnownResource, Resources } from '../core/ports/resources.ts'
@@ -40,8 +39,8 @@ const KINDS = [
 
 export interface TenantSweeperOptions extends SweeperChanges {
   readonly queues: Pick<Queues, 'list' | 'delete'>
-  /** Deletes some of what shards keep for the tenant. Resolves with 0 when there was nothing left. */
-  readonly clearShards: (tenant: string) => Promise<number>
+  /** Deletes some of what shards keep for the tenant. Resolves with 0 when there was nothing left. It stops once `isDue` says no. */
+  readonly clearShards: (tenant: string, isDue: () => boolean) => Promise<number>
   readonly onError: (error: Error) => void
 }
 
@@ -88,38 +87,42 @@ export class TenantSweeper {
   }
 
   async #look(): Promise<void> {
-    if (!isSweeper(this.#options)) return
     for (const tenant of [...this.#marked]) await this.#empty(tenant)
   }
 
   async #empty(tenant: string): Promise<void> {
     const { metadata, queues, clearShards } = this.#options
     const { resources } = metadata
+    const isDue = (): boolean => isSweeper(this.#options) && this.#marked.has(tenant)
+    if (!isDue()) return
     const names = queues.list(tenant).map(({ name }) => name)
-    for (let at = 0; at < names.length; at += QUEUES_AT_ONCE) {
+    for (let at = 0; at < names.length && isDue(); at += QUEUES_AT_ONCE) {
       const some = names.slice(at, at + QUEUES_AT_ONCE)
       await Promise.all(some.map((name) => queues.delete(name, tenant)))
     }
     const topics = [...resources.list(TOPIC, tenant)]
-    for (const { name } of topics) await new PlacedTopics(this.#options).remove(name, tenant)
-    const cleared = await clearShards(tenant)
+    for (const { name } of topics) {
+      if (isDue()) await new PlacedTopics(this.#options).remove(name, tenant)
+    }
+    const cleared = await clearShards(tenant, isDue)
     const left = definitionsOf(resources, tenant)
-    for (let at = 0; at < left.length; at += CHANGES_AT_ONCE) {
-      await this.#remove(left.slice(at, at + CHANGES_AT_ONCE))
+    for (let at = 0; at < left.length && isDue(); at += CHANGES_AT_ONCE) {
+      if (!(await this.#remove(left.slice(at, at + CHANGES_AT_ONCE)))) return
     }
     // Else the next look finds what was added meanwhile, by somebody who had not heard.
     if (names.length + topics.length + cleared + left.length > 0) return
     const known = resources.get(TENANT, '', tenant)
-    if (known !== undefined) await this.#remove([known])
+    if (known !== undefined && isDue()) await this.#remove([known])
   }
 
-  async #remove(resources: readonly placement.ResourceKey[]): Promise<void> {
-    const changes = resources.map(({ kind, tenant, name }) => ({
+  /** False: one of them has changed meanwhile, and none was removed. */
+  async #remove(resources: readonly KnownResource[]): Promise<boolean> {
+    const changes = resources.map(({ kind, tenant, name, version }) => ({
       key: { kind, tenant, name },
       value: undefined,
-      expectedVersion: undefined,
+      expectedVersion: version,
     }))
-    await changeResources(this.#options, changes)
+    return (await changeResources(this.#options, changes)) !== undefined
   }
 }
 
