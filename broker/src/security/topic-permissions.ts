@@ -2,6 +2,7 @@
  * Rights over routing keys as RabbitMQ has them, beside those over exchanges: for a user and a topic exchange two regular
  * expressions, one for what is published and one for what is bound. Whoever has none for an exchange may use all keys.
  */
+import { RE2JS } from 're2js'
 import type { KnownResource, Resources } from '../core/ports/resources.ts'
 import { type NamePattern, namePattern } from './name-pattern.ts'
 
@@ -17,15 +18,14 @@ export type TopicPermission = Readonly<Record<string, TopicPatterns>>
 type Compiled = Readonly<Record<keyof TopicPatterns, NamePattern>>
 
 export class TopicPermissions {
-  /** By tenant, user and exchange. */
-  readonly #all = new Map<string, Compiled>()
+  /** By tenant and user, then by exchange. */
+  readonly #all = new Map<string, ReadonlyMap<string, Compiled>>()
 
   constructor(resources: Resources) {
     for (const resource of resources.list(TOPIC_PERMISSION)) this.#set(resource)
     resources.observe(TOPIC_PERMISSION, ({ tenant, name }, now) => {
-      const own = keyOf(tenant, name, '')
-      for (const key of this.#all.keys()) if (key.startsWith(own)) this.#all.delete(key)
-      if (now !== undefined) this.#set(now)
+      if (now === undefined) this.#all.delete(keyOf(tenant, name))
+      else this.#set(now)
     })
   }
 
@@ -35,7 +35,7 @@ export class TopicPermissions {
     routingKey: string,
   ): boolean {
     if (this.#all.size === 0) return true
-    return this.#all.get(keyOf(tenant, user, exchange))?.[right](routingKey) ?? true
+    return this.#all.get(keyOf(tenant, user))?.get(exchange)?.[right](routingKey) ?? true
   }
 
   #set({ tenant, name, value }: KnownResource): void {
@@ -43,17 +43,20 @@ export class TopicPermissions {
     const virtualHost = tenant === 'default' ? '/' : tenant
     // An empty pattern, and one that cannot be understood, allow nothing.
     const compiled = (pattern: string): NamePattern => {
-      const text = pattern.replaceAll('{username}', name).replaceAll('{vhost}', virtualHost)
+      const text = pattern.replace(/\{(username|vhost)\}/g, (_, variable) =>
+        RE2JS.quote(variable === 'vhost' ? virtualHost : name),
+      )
       return (text && namePattern(text, { isPart: true })) || (() => false)
     }
+    const byExchange = new Map<string, Compiled>()
     for (const [exchange, { write, read }] of Object.entries(exchanges)) {
-      const patterns = { write: compiled(write), read: compiled(read) }
-      this.#all.set(keyOf(tenant, name, exchange), patterns)
+      byExchange.set(exchange, { write: compiled(write), read: compiled(read) })
     }
+    this.#all.set(keyOf(tenant, name), byExchange)
   }
 }
 
 /** NUL is in no name. */
-function keyOf(tenant: string, user: string, exchange: string): string {
-  return `${tenant}\0${user}\0${exchange}`
+function keyOf(tenant: string, user: string): string {
+  return `${tenant}\0${user}`
 }
