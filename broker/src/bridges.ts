@@ -4,6 +4,7 @@ import type { BrokerConfig } from './broker-config.ts'
 import type { MetadataCache } from './cluster/metadata-cache.ts'
 import type { BrokerSettings } from './cluster/settings.ts'
 import { systemClock } from './cluster/system-clock.ts'
+import { coalesced } from './core/coalesced.ts'
 import type { HostedShards } from './core/hosted-shard.ts'
 import type { Timer } from './core/ports/clock.ts'
 import { shardOf } from './core/shard-hash.ts'
@@ -70,7 +71,7 @@ export function composeBridges(options: BridgesOptions): Bridges {
     host.reconcile()
     leftovers.look()
   }
-  resources.observe(KIND, reconcile)
+  resources.observe(KIND, coalesced(reconcile))
   return {
     reconcile,
     statuses: () => host.running().map(({ status }) => status),

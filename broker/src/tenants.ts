@@ -5,6 +5,7 @@ import { ClusterAdministration, type SecurityOf } from './cluster/cluster-admini
 import type { MetadataCache } from './cluster/metadata-cache.ts'
 import { systemClock } from './cluster/system-clock.ts'
 import { TenantSweeper, type TenantSweeperOptions } from './cluster/tenant-sweeper.ts'
+import { coalesced } from './core/coalesced.ts'
 import type { Messaging } from './core/messaging.ts'
 import type { Resources } from './core/ports/resources.ts'
 import type { NamedLatencies } from './core/ports/telemetry.ts'
@@ -30,11 +31,12 @@ export function followLimits(metadata: MetadataCache, live: () => Messaging): Te
 
 export function followExports(resources: Resources, onChange: () => void): TenantExports {
   const exports = new TenantExports()
-  resources.observe(TENANT_EXPORT, () => {
+  const read = coalesced(() => {
     const stored = [...resources.list(TENANT_EXPORT)]
     exports.replace(stored.map(({ tenant: from, value }) => ({ from, ...JSON.parse(value) })))
     onChange()
   })
+  resources.observe(TENANT_EXPORT, read)
   return exports
 }
 

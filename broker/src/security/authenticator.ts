@@ -3,6 +3,7 @@
  * there is no user, everybody on the loopback interface may do everything.
  */
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
+import { coalesced } from '../core/coalesced.ts'
 import type { KnownResource, Resources } from '../core/ports/resources.ts'
 import { NamedCounts } from '../core/ports/telemetry.ts'
 import { onTenantEnd, takesUsers } from '../core/tenant-directory.ts'
@@ -15,7 +16,7 @@ import type { AuthenticationMethod } from './enhanced.ts'
 import type { LoginAttempts } from './login-attempts.ts'
 import { isLoopback } from './loopback.ts'
 import { isPassword } from './password-hash.ts'
-import { RuleBook } from './rule-book.ts'
+import { RULE_KINDS, RuleBook } from './rule-book.ts'
 import {
   parseScramVerifier,
   SCRAM_FIELDS,
@@ -24,7 +25,6 @@ import {
   type ScramName,
   type ScramVerifier,
 } from './scram.ts'
-import { TENANT_PERMISSION } from './tenant-permissions.ts'
 
 export type Anonymous = 'loopback' | 'always' | 'never'
 
@@ -101,7 +101,7 @@ const EVERYTHING = (['address', 'group', 'transactional-id', 'cluster'] as const
 export class Authenticator {
   readonly #options: AuthenticatorOptions
   readonly #users = new Map<string, User>()
-  #rules: RuleBook
+  readonly #rules = new RuleBook()
   readonly #verified = new Map<string, Buffer>()
   /** Passwords that are being checked, by their proofs. */
   readonly #checks = new Map<string, Promise<boolean>>()
@@ -120,14 +120,18 @@ export class Authenticator {
     for (const method of [...this.#scram(), ...methods]) this.#methods.set(method.name, method)
     for (const resource of resources.list('user')) this.#users.set(resource.name, userOf(resource))
     resources.observe('user', ({ name }, now) => this.#userChanged(name, now))
-    this.#rules = new RuleBook(resources)
-    for (const kind of ['permission', TENANT_PERMISSION]) {
-      resources.observe(kind, () => {
-        const wasBound = this.#bindsAnonymous
-        this.#rules = new RuleBook(resources)
+    // Listeners look at every connection.
+    const tell = coalesced(() => {
+      for (const listener of this.#changed) listener()
+    })
+    for (const kind of RULE_KINDS) {
+      for (const resource of resources.list(kind)) this.#rules.set(resource, resource)
+      resources.observe(kind, (name, now) => {
+        const wasBound = this.isOpen && this.#bindsAnonymous
+        this.#rules.set(name, now)
         // Clients that came in while there were no users are not asked about them.
         if (this.isOpen && wasBound !== this.#bindsAnonymous) this.#revoke(ANONYMOUS, !wasBound)
-        for (const listener of this.#changed) listener()
+        tell()
       })
     }
   }

@@ -1,3 +1,5 @@
+import { BlockList } from 'node:net'
+import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ResourceCache } from '../cluster/resource-cache.ts'
 import { Bans } from './bans.ts'
@@ -14,7 +16,7 @@ function setUp() {
   }
   const isBanned = (more: { clientId?: string; user?: string; address?: string }): boolean =>
     bans.isBanned({ clientId: 'c', user: 'u', address: '10.1.2.3', ...more })
-  return { bans, ban, isBanned, clock }
+  return { resources, bans, ban, isBanned, clock }
 }
 
 describe('Bans', () => {
@@ -58,11 +60,40 @@ describe('Bans', () => {
     expect(isBanned({ address: '' })).toBe(true)
   })
 
-  test('end with their time, and tell of changes', () => {
+  test("match networks as Node's own list does", () => {
+    const typeOf = (address: string) => (address.includes(':') ? 'ipv6' : 'ipv4')
+    const ip = fc.oneof(fc.ipV4(), fc.ipV6())
+    const property = fc.property(ip, ip, fc.nat(128), (network, other, length) => {
+      const { ban, isBanned } = setUp()
+      const bits = typeOf(network) === 'ipv4' ? length % 33 : length
+      const list = new BlockList()
+      list.addSubnet(network, bits, typeOf(network))
+      ban('address', `${network}/${bits}`)
+      for (const address of [network, other, network.replace(/\w+$/, '9')]) {
+        expect(isBanned({ address })).toBe(list.check(address, typeOf(address)))
+      }
+    })
+    fc.assert(property, { numRuns: 3_000, seed: 1 })
+  })
+
+  test('of one network hold until the last of them is lifted', () => {
+    const { resources, ban, isBanned } = setUp()
+    const lift = (name: string) => resources.apply([], [{ kind: 'ban', tenant: '', name }])
+    ban('address', '10.0.0.0/8')
+    ban('address', '10.7.7.7/8')
+    lift('2')
+    expect(isBanned({})).toBe(true)
+    lift('1')
+    expect(isBanned({})).toBe(false)
+  })
+
+  test('end with their time, and tell once of changes that come together', async () => {
     const { bans, ban, isBanned, clock } = setUp()
     let changes = 0
     bans.onChange(() => changes++)
     ban('client', 'bad', 2_000)
+    ban('client', 'worse')
+    await Promise.resolve()
     expect([isBanned({ clientId: 'bad' }), changes]).toEqual([true, 1])
     clock.now = 2_000
     expect(isBanned({ clientId: 'bad' })).toBe(false)

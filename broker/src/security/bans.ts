@@ -1,6 +1,8 @@
 /** Bans by client id, user or address, for a time or for ever; as the metadata has them. */
-import { BlockList, isIP } from 'node:net'
-import type { Resources } from '../core/ports/resources.ts'
+import { isIP } from 'node:net'
+import { coalesced } from '../core/coalesced.ts'
+import type { KnownResource, Resources } from '../core/ports/resources.ts'
+import { ResourceIndex } from './resource-index.ts'
 
 export interface Visitor {
   readonly clientId: string
@@ -17,54 +19,58 @@ interface Ban {
 }
 
 const KIND = 'ban'
+/** The key of all bans of addresses. */
+const ANY_ADDRESS = keyOf('address', '')
 
 export class Bans {
   readonly #wallMs: () => number
-  readonly #named = new Map<string, Ban>()
-  #addresses: readonly { readonly ban: Ban; readonly list: BlockList }[] = []
+  readonly #bans = new ResourceIndex<Ban>()
+  /** The prefix lengths that bans have had, 129 at most. An address is looked up once for each. */
+  readonly #prefixes = new Set<number>()
   readonly #listeners = new Set<() => void>()
 
   constructor(resources: Resources, wallMs: () => number) {
     this.#wallMs = wallMs
-    this.#read(resources)
-    resources.observe(KIND, () => {
-      this.#read(resources)
+    for (const resource of resources.list(KIND)) this.#bans.set(resource, this.#entryOf(resource))
+    // Listeners look at every connection.
+    const tell = coalesced(() => {
       for (const listener of this.#listeners) listener()
+    })
+    resources.observe(KIND, (name, now) => {
+      this.#bans.set(name, now && this.#entryOf(now))
+      if (now !== undefined) tell()
     })
   }
 
-  /** `listener` is told when there are other bans. */
+  /** `listener` is told when bans were added or changed. */
   onChange(listener: () => void): void {
     this.#listeners.add(listener)
   }
 
   isBanned({ clientId, user, address }: Visitor): boolean {
-    if (this.#named.size === 0 && this.#addresses.length === 0) return false
-    if (this.#holds(this.#named.get(keyOf('client', clientId)))) return true
-    if (user !== undefined && this.#holds(this.#named.get(keyOf('user', user)))) return true
-    // Gone before anybody saw where it came from: it must not leave anything behind.
-    if (address === '') return this.#addresses.some(({ ban }) => this.#holds(ban))
-    const plain = address.replace(/^::ffff:/, '')
-    const family = isIP(plain)
-    if (family === 0)
-      return this.#addresses.some(({ ban }) => ban.who === address && this.#holds(ban))
-    const type = family === 4 ? 'ipv4' : 'ipv6'
-    return this.#addresses.some(({ ban, list }) => list.check(plain, type) && this.#holds(ban))
+    if (this.#bans.isEmpty) return false
+    if (this.#holds(keyOf('client', clientId))) return true
+    if (user !== undefined && this.#holds(keyOf('user', user))) return true
+    // A client that is gone before anybody saw where it came from has no address, and must not leave anything behind.
+    if (this.#holds(address === '' ? ANY_ADDRESS : keyOf('address', address))) return true
+    const bits = this.#prefixes.size === 0 ? undefined : bitsOf(address)
+    if (bits === undefined) return false
+    return [...this.#prefixes].some((length) =>
+      this.#holds(keyOf('network', bits.slice(0, length))),
+    )
   }
 
-  #holds(ban: Ban | undefined): boolean {
-    return ban !== undefined && (ban.until === undefined || ban.until > this.#wallMs())
+  #holds(key: string): boolean {
+    return this.#bans.at(key).some(({ until }) => until === undefined || until > this.#wallMs())
   }
 
-  #read(resources: Resources): void {
-    this.#named.clear()
-    const addresses: { ban: Ban; list: BlockList }[] = []
-    for (const { value } of resources.list(KIND)) {
-      const ban = JSON.parse(value) as Ban
-      if (ban.kind === 'address') addresses.push({ ban, list: listOf(ban.who) })
-      else this.#named.set(keyOf(ban.kind, ban.who), ban)
-    }
-    this.#addresses = addresses
+  #entryOf({ value }: KnownResource): { keys: string[]; value: Ban } {
+    const ban = JSON.parse(value) as Ban
+    if (ban.kind !== 'address') return { keys: [keyOf(ban.kind, ban.who)], value: ban }
+    const prefix = prefixOf(ban.who)
+    if (prefix !== undefined) this.#prefixes.add(prefix.length)
+    const key = prefix === undefined ? keyOf('address', ban.who) : keyOf('network', prefix)
+    return { keys: [key, ANY_ADDRESS], value: ban }
   }
 }
 
@@ -72,18 +78,28 @@ function keyOf(kind: string, who: string): string {
   return `${kind} ${who}`
 }
 
-/** List for one address or for a network; empty when it is neither. */
-function listOf(who: string): BlockList {
-  const list = new BlockList()
-  // `isIP` takes every address with a zone, but a list does not, and it compares no zones.
-  const [address = '', prefix] = who.replace(/%[^/]*/, '').split('/')
+/** The leading bits of a network, or all of an address; undefined when it is neither. */
+function prefixOf(who: string): string | undefined {
+  const [address = '', length] = who.split('/')
+  if (length === undefined) return bitsOf(address)
+  const count = Number(length) + (isIP(address) === 4 ? 96 : 0)
+  return /^\d+$/.test(length) && count <= 128 ? bitsOf(address)?.slice(0, count) : undefined
+}
+
+/** 128 digits, with IPv4 mapped into IPv6 (RFC 4291, 2.5.5.2). Zones do not count. Undefined: it is no IP address. */
+function bitsOf(text: string): string | undefined {
+  const address = text.replace(/%.*/, '')
   const family = isIP(address)
-  if (family === 0) return list
-  const type = family === 4 ? 'ipv4' : 'ipv6'
-  const bits = Number(prefix)
-  if (prefix === undefined) list.addAddress(address, type)
-  else if (/^\d+$/.test(prefix) && bits <= (family === 4 ? 32 : 128)) {
-    list.addSubnet(address, bits, type)
-  }
-  return list
+  if (family === 0) return undefined
+  const [head = '', tail = ''] = (family === 4 ? `::ffff:${address}` : address).split('::')
+  const last = bitsOfGroups(tail)
+  return bitsOfGroups(head).padEnd(128 - last.length, '0') + last
+}
+
+function bitsOfGroups(groups: string): string {
+  return groups.replace(/([^:]+):?/g, (_, group: string) =>
+    group.includes('.')
+      ? group.replace(/(\d+)\.?/g, (_, byte) => Number(byte).toString(2).padStart(8, '0'))
+      : Number.parseInt(group, 16).toString(2).padStart(16, '0'),
+  )
 }
