@@ -112,12 +112,12 @@ function valuesOf<T>(resources: Resources, kind: string): T[] {
   return found.map(({ value }) => JSON.parse(value) as T)
 }
 
-/** The shards have an equal part of what all may keep. */
 /** A client gets a copy of a message for each of its subscriptions that has an identifier. */
 export function separatesCopies(settings: Pick<Settings, 'get'>): boolean {
   return settings.get('mqtt.overlapping-subscriptions') === 'each'
 }
 
+/** The shards have an equal part of what all may keep. */
 export function retainedLimitsOf(settings: Settings, shardCount: number): RetainedLimits {
   const most = settings.get('mqtt.retained-messages-max')
   return {

@@ -60,6 +60,13 @@ describe('Policies', () => {
     expect(timeoutOf(queue, (one) => policies.matchingQueue(one).definition)).toBe(5_000)
   })
 
+  test.each(['ab', 'ba'])('the first name wins among equals that arrive as %s', (names) => {
+    const { put, declare, obeyed } = bench()
+    declare('q')
+    for (const name of names) put(name, { definition: { 'max-length': name === 'a' ? 1 : 2 } })
+    expect(obeyed('q')?.lengthMax).toBe(1)
+  })
+
   test('the policy with the highest priority counts alone, for names and types that it is about', () => {
     const { policies, queues, put, declare, obeyed } = bench()
     declare('orders.new')

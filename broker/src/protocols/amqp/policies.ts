@@ -148,10 +148,9 @@ export class Policies {
     const matches = namePattern(policy.pattern, { isPart: true }) ?? (() => false)
     const others = this.#all.get(policy.tenant) ?? []
     const all = [...others, { ...policy, matches }]
-    this.#all.set(
-      policy.tenant,
-      all.sort((a, b) => b.priority - a.priority),
-    )
+    // Names decide among equals, because a broker that starts later gets the policies in another order.
+    all.sort((a, b) => b.priority - a.priority || (a.name < b.name ? -1 : 1))
+    this.#all.set(policy.tenant, all)
   }
 
   remove({ tenant, name, isOperators }: Omit<NamedPolicy, keyof StoredPolicy>): void {
