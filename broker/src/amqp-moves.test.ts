@@ -2,11 +2,13 @@
 
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { BrokerError } from './core/errors.ts'
+import { toKeyedRecord } from './core/record.ts'
+import { sharedHeaders } from './protocols/amqp10/mapping.ts'
 import type { CompositeOf } from './protocols/amqp10/packets.ts'
 import { AmqpBench } from './testing/amqp-fixtures.ts'
 import { Amqp10Bench, messageOf } from './testing/amqp10-fixtures.ts'
 import { ConsumerProbe, sendTo } from './testing/consumer-probe.ts'
-import type { CoreCluster, CoreNode } from './testing/core-cluster.ts'
+import { type CoreCluster, type CoreNode, TestClient, wanting } from './testing/core-cluster.ts'
 import { movingShard } from './testing/moving-shard.ts'
 
 const queue = 'q'
@@ -187,27 +189,64 @@ describe('a client that comes again while its broker of before cannot reach the 
     await cluster.clock.advance(15_000)
   }
 
-  test('has a message stored once whose repetition arrives first, and may send its like later', async () => {
-    const link = { role: false, rcvSettleMode: 1, target: { name: 'target', address } } as const
-    const transfer = {
-      name: 'transfer',
-      handle: 0,
-      deliveryId: 0,
-      deliveryTag: Buffer.of(1),
-    } as const
-    const message = messageOf('m', { name: 'properties', messageId: text('id') })
-    const figures = () => next.queues.client.ask(queue, { kind: 'figures' })
-    const first = await attach(far, link)
-    await cluster.cut('far', 'owner')
-    first.send(transfer, message)
-    const second = await attach(next, link, transfer.deliveryTag)
-    second.send(transfer, message)
-    await cluster.clock.advance(1)
-    await heal()
-    expect(await figures()).toMatchObject({ figures: { ready: 3 } })
-    second.send({ ...transfer, deliveryId: 1 }, message)
-    await cluster.clock.advance(1)
-    expect(await figures()).toMatchObject({ figures: { ready: 4 } })
+  const TAG = Buffer.of(1)
+  const MESSAGE = messageOf('m', { name: 'properties', messageId: text('id') })
+
+  /** Sends the same message each time, and as a repetition if `tags` name it. */
+  async function send(node: CoreNode, to: string, ...tags: Buffer[]): Promise<void> {
+    const target = { name: 'target', address: text(to) } as const
+    const client = await attach(node, { role: false, rcvSettleMode: 1, target }, ...tags)
+    client.send({ name: 'transfer', handle: 0, deliveryId: 0, deliveryTag: TAG }, MESSAGE)
+    await cluster.clock.advance(100)
+    expect(client.take('disposition')).toMatchObject([{ state: { name: 'accepted' } }])
+  }
+
+  test('has a new message stored whose like was repeated at a broker with a clock that is ahead', async () => {
+    const aheadMs = cluster.clock.wallMs() + 60_000
+    const clock = vi.spyOn(cluster.clock, 'wallMs').mockReturnValue(aheadMs)
+    await send(next, queue, TAG)
+    clock.mockRestore()
+    await send(far, queue)
+    const reply = await next.queues.client.ask(queue, { kind: 'figures' })
+    expect(reply).toMatchObject({ figures: { ready: 4 } })
+  })
+
+  describe.each([
+    ['a new message that is like the one before', [], 3],
+    ['no repetition', [TAG], 1],
+  ])('has %s stored, also by the next owner,', (_, tags, count) => {
+    async function sendThrice(to: string): Promise<void> {
+      await send(far, to)
+      await send(next, to, ...tags)
+      await crash()
+      await send(far, to, ...tags)
+    }
+
+    test('in a stream', async () => {
+      cluster.recordOf = (message) => toKeyedRecord(message, sharedHeaders(message.properties))
+      const stream = { retentionMs: undefined, retentionBytes: undefined, segmentBytes: undefined }
+      await far.queues.client.create('s', { stream })
+      await sendThrice('/queues/s')
+      const probe = await ConsumerProbe.open(far, {
+        queue: 's',
+        credit: 9,
+        from: { kind: 'first' },
+      })
+      await cluster.clock.advance(100)
+      expect(probe.messages).toHaveLength(count)
+    })
+
+    test('in a session', async () => {
+      const client = new TestClient()
+      const options = { session: 's', cleanStart: false, expirySeconds: 99, window: 9 }
+      const connect = () => far.messaging.attach({ ...options, will: undefined }, client)
+      await (await connect()).subscribe([wanting('t', { qos: 2 })])
+      await sendThrice('/exchanges/amq.topic/t')
+      const session = await connect()
+      session.start()
+      await cluster.clock.advance(100)
+      expect(new Set(client.offsets).size).toBe(count)
+    })
   })
 
   test('keeps its link and its deliveries when the attach that it has given up is done', async () => {

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto'
 import type { NewRecord, Operation } from '@robust/storage-adapters'
 import { SWEPT_AT_ONCE } from '../core/limits.ts'
-import { FIRST_TIME, HEADER, textHeader } from '../core/queues/headers.ts'
+import { FIRST_TIME, HEADER, repeatedToken, textHeader } from '../core/queues/headers.ts'
 import type { QueuePolicy } from '../core/queues/queue-policy.ts'
 import { bounded, padded } from './queue-keys.ts'
 
@@ -14,8 +14,6 @@ export interface SeenMessage {
   readonly sequence: number
   /** The `sentAt` of its key; older brokers do not say. */
   readonly sentAt?: string | undefined
-  /** The `repeatedAtMs` of its key; older brokers do not say. */
-  readonly repeatedAtMs?: number | undefined
 }
 
 /** Moves between queues are told apart for this long: a move whose outcome is unknown is repeated before. */
@@ -30,10 +28,8 @@ interface Key {
   readonly id: string
   /** How long it is remembered. */
   readonly ms: number
-  /** A broker got it then for the first time. Wall clock, ms. */
-  readonly firstAtMs?: number
-  /** A broker got it then, and it may have been a repetition. Wall clock, ms. */
-  readonly repeatedAtMs?: number
+  /** It is sent for the first time, whatever was seen before. */
+  readonly isFirst?: boolean
   /** A queue that has lost its data gives the same names again, and this tells its new messages from the old. */
   readonly sentAt?: string | undefined
 }
@@ -41,19 +37,12 @@ interface Key {
 /** Undefined: the message is not looked up. */
 export function deduplicationKey(policy: Policy, record: NewRecord): Key | undefined {
   const move = textHeader(record, HEADER.movedFrom)
-  if (move?.startsWith(FIRST_TIME) === true) {
-    return {
-      id: `m${bounded(move.slice(FIRST_TIME.length))}`,
-      ms: MOVES_REMEMBERED_MS,
-      firstAtMs: record.timestamp,
-    }
-  }
   if (move !== undefined) {
     return {
-      id: `m${bounded(move)}`,
+      id: `m${bounded(repeatedToken(move))}`,
       ms: MOVES_REMEMBERED_MS,
       sentAt: textHeader(record, HEADER.sentAt),
-      repeatedAtMs: record.timestamp,
+      isFirst: move.startsWith(FIRST_TIME),
     }
   }
   if (policy.deduplicationMs === 0) return undefined
@@ -68,10 +57,9 @@ export function deduplicationKey(policy: Policy, record: NewRecord): Key | undef
   return { id: `d${bounded(group ?? '')}\0${bounded(id)}`, ms: policy.deduplicationMs }
 }
 
-/** A message that is sent for the first time was seen only if its own repetition has passed it, by another broker. */
-export function isSeenAs({ firstAtMs, sentAt }: Key, seen: SeenMessage): boolean {
-  if (firstAtMs !== undefined) return firstAtMs < (seen.repeatedAtMs ?? 0)
-  return seen.sentAt === undefined || seen.sentAt === sentAt
+/** A first copy that arrives behind its own repetition is stored too, because nothing tells it from a new message. */
+export function isSeenAs({ isFirst, sentAt }: Key, seen: SeenMessage): boolean {
+  return isFirst !== true && (seen.sentAt === undefined || seen.sentAt === sentAt)
 }
 
 /** One key for all the messages that a transaction sends to a queue: they are stored together. */

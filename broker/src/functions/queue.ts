@@ -552,8 +552,7 @@ export class Queue {
     const messageId = own ?? `${this.id}-${sequence}`
     // A transaction is remembered as a whole, not by the names that older brokers give its messages.
     if (key !== undefined && !(isPromised && headerOf(record, HEADER.movedFrom))) {
-      const { sentAt, repeatedAtMs } = key
-      const seen = { messageId: bounded(messageId), sequence, sentAt, repeatedAtMs }
+      const seen = { messageId: bounded(messageId), sequence, sentAt: key.sentAt }
       store.write(store.deduplication.remember(key.id, seen, nowMs + key.ms))
     }
     const named =

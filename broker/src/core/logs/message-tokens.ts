@@ -13,7 +13,7 @@ import {
 } from '@robust/storage-adapters'
 import { forgetOldest } from '../forget-oldest.ts'
 import { TOKENS_REMEMBERED_MAX } from '../limits.ts'
-import { textHeader } from '../queues/headers.ts'
+import { repeatedToken, textHeader } from '../queues/headers.ts'
 import { cameByAddress, fromRecord, MOVED_FROM } from '../record.ts'
 
 export class MessageTokens {
@@ -31,11 +31,12 @@ export class MessageTokens {
   }
 
   note(token: string): void {
-    forgetOldest(this.#tokens.add(token), TOKENS_REMEMBERED_MAX)
+    forgetOldest(this.#tokens.add(repeatedToken(token)), TOKENS_REMEMBERED_MAX)
   }
 
-  /** The token is new, and its record waits for the end of the turn. */
+  /** The record of the token waits for the end of the turn. */
   notePending(token: string): void {
+    if (this.has(repeatedToken(token))) return
     this.note(token)
     this.#pending++
   }

@@ -43,6 +43,11 @@ export const PUBLISHER_PROPERTY = 'JMS_Robust_ClientID'
 /** A token that begins so is for a repetition to come: the message itself is none, whatever was sent before it. */
 export const FIRST_TIME = '+'
 
+/** A message is remembered by the token that its repetition would have, so one that is sent for the first time is never found. */
+export function repeatedToken(token: string): string {
+  return token.startsWith(FIRST_TIME) ? token.slice(FIRST_TIME.length) : token
+}
+
 type WithHeaders = Pick<NewRecord, 'headers'>
 
 export function headerOf({ headers }: WithHeaders, name: string): Uint8Array | undefined {

@@ -29,6 +29,7 @@ import { type Message, messageBytes, ownCopy } from '../message.ts'
 import { OffsetRing } from '../offset-ring.ts'
 import type { Clock, Timer } from '../ports/clock.ts'
 import type { Delivery } from '../ports/connections.ts'
+import { repeatedToken } from '../queues/headers.ts'
 import { fromRecord, type InboxEntry, toRecord } from '../record.ts'
 import type { CommitOutcome, ShardWriter } from '../shard-writer.ts'
 import { decodeJson, encodeJson } from '../stored.ts'
@@ -351,10 +352,8 @@ export class SessionQueue {
     return hasRoom && offset === (length === 0 ? this.#next : this.#cacheEnd)
   }
 
-  #remember(token: string): boolean {
-    if (this.#tokens.has(token)) return false
-    forgetOldest(this.#tokens.add(token), TOKENS_REMEMBERED_MAX)
-    return true
+  #remember(token: string): void {
+    forgetOldest(this.#tokens.add(repeatedToken(token)), TOKENS_REMEMBERED_MAX)
   }
 
   /** Once for everything that is committed together. */
