@@ -4,6 +4,7 @@
  * forgotten when the client releases it. [MQTT-4.3.3] Long, and one idea: the way of a PUBLISH to its answer.
  */
 import { isUtf8 } from 'node:buffer'
+import { crc32 } from 'node:zlib'
 import type { AttachedSession } from '../../core/attached-session.ts'
 import {
   type Message,
@@ -384,7 +385,6 @@ export class Inbound implements PublishConfirm {
     address: string,
     { isRenamed, delayMs }: { readonly isRenamed: boolean; readonly delayMs: number },
   ): void {
-    const { nextToken } = this.#services
     const session = this.#session
     const { packetId } = view
     const known = this.#incoming?.get(packetId)
@@ -403,7 +403,7 @@ export class Inbound implements PublishConfirm {
       this.#deny(view, ReasonCode.quotaExceeded)
       return
     }
-    const token = known?.token ?? nextToken()
+    const token = this.#tokenOf(view, known?.token)
     this.#noteIncoming(packetId, { token, received: false, routing: true })
     const owed = new Owed(this, PacketType.pubrec)
     owed.packetId = packetId
@@ -442,6 +442,19 @@ export class Inbound implements PublishConfirm {
         this.#from.failed(error)
       },
     )
+  }
+
+  /**
+   * A broker that has lost its session uses the packet ids again, and the one CONNACK that says so may be lost. So the tokens of its
+   * messages end with a checksum, unless the version before has noted them. DUP would not do: a broker that has crashed may leave it out.
+   */
+  #tokenOf(view: PublishView, noted: string | undefined): string {
+    const { nextToken } = this.#services
+    if (!this.#isBroker) return noted ?? nextToken()
+    const payload = view.bytes.subarray(view.payloadStart, view.end)
+    const sum = `.${crc32(this.topicOf(view), crc32(payload)).toString(36)}`
+    const isSame = noted !== undefined && (noted.endsWith(sum) || !noted.includes('.'))
+    return isSame ? noted : nextToken() + sum
   }
 
   /** Keeps the order of arrival, whatever order the notes were written in. */

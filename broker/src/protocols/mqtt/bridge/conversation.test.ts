@@ -283,12 +283,35 @@ test('Bridge forgets the packet ids of a lost session, also if the connection th
   await expect.poll(() => bridge.status.lastError).toBe('no owner')
   const [third] = await Promise.all([accepted(true), bench.advance(500)])
   await third.next('subscribe')
-  third.publish('in/a', 'new', { qos: 2, messageId: 1 })
+  third.publish('in/a', 'old', { qos: 2, messageId: 1 })
   await third.next('pubrec')
   // Sessions and queues drop a message whose token they know.
   const taken = publish.mock.calls.filter(([{ address }]) => address === 'site/in/a')
   expect(new Set(taken.map(([{ token }]) => token)).size).toBe(2)
 })
+
+test.each([
+  ['in/a', 'new', 2],
+  ['in/b', 'old', 2],
+  ['in/a', 'old', 1],
+])(
+  'Bridge that never heard of a lost session tells by %s and %s whether a packet id names a new message',
+  async (topic, payload, count) => {
+    const publish = vi.spyOn(node.messaging, 'publish')
+    const first = await remoteOf({})
+    first.publish('in/a', 'old', { qos: 2, messageId: 1 })
+    await first.next('pubrec')
+    first.send({ cmd: 'disconnect', reasonCode: 0x8b })
+    await expect.poll(() => bridge.status.state).toBe('waiting')
+    // The CONNACK that told of the loss went to a broker that died, or never arrived.
+    const [later] = await Promise.all([accepted(true), bench.advance(250)])
+    await later.next('subscribe')
+    later.publish(topic, payload, { qos: 2, messageId: 1 })
+    await later.next('pubrec')
+    const taken = publish.mock.calls.filter(([{ address }]) => address.startsWith('site/'))
+    expect(new Set(taken.map(([{ token }]) => token)).size).toBe(count)
+  },
+)
 
 test('Bridge gives up a side that answers its pings but not its SUBSCRIBE', async () => {
   start((server.address() as AddressInfo).port, { keepAliveSeconds: 8 })
