@@ -220,7 +220,7 @@ test.each([3, 'queue-length'])(
   },
 )
 
-test('a link of federation removes at its upstream a binding that went while it was down', async () => {
+async function federated(keys: readonly string[]) {
   const links: ScriptedLink[] = []
   const answers: typeof ANSWERS = {
     ...ANSWERS,
@@ -232,7 +232,7 @@ test('a link of federation removes at its upstream a binding that went while it 
     return links.at(-1) as unknown as RemoteLink
   })
   const binding = { source: 'x', destination: { name: 'q' }, arguments: {} }
-  const bindings = ['stays', 'goes'].map((routingKey) => ({ ...binding, routingKey }))
+  const bindings = keys.map((routingKey) => ({ ...binding, routingKey }))
   const exchanges = { get: () => ({ type: 'direct', arguments: {} }), bindings: () => bindings }
   const services = { clusterName: () => 'ours', exchanges } as unknown as AmqpServices
   const upstream = { tenant: 'default', name: 'u', version: 1, definition: { uri: 'amqp://from' } }
@@ -241,11 +241,27 @@ test('a link of federation removes at its upstream a binding that went while it 
   const options = { services, clock, random: () => 0, onTrouble: vi.fn(), onDone: vi.fn() }
   const shovel = new Shovel({ ...link, destination: link.source }, options)
   await settle()
+  return { shovel, clock, links, bindings }
+}
+
+test('a link of federation removes at its upstream a binding that went while it was down', async () => {
+  const { shovel, clock, links, bindings } = await federated(['stays', 'goes'])
   links[1]?.say({ name: 'basic.cancel', consumerTag: 'c', noWait: true })
   await settle()
   bindings.pop()
   await clock.advance(2_000)
   expect(links[3]?.all('queue.bind')).toMatchObject([{ routingKey: 'stays' }])
   expect(links[3]?.all('queue.unbind')).toMatchObject([{ routingKey: 'goes' }])
+  await shovel.stop()
+})
+
+test('a link of federation binds again, a few at a time, since an exchange that is made anew has no bindings', async () => {
+  const { shovel, clock, links } = await federated(Array.from({ length: 15 }, (_, at) => `k${at}`))
+  const binds = () => links[1]?.all('queue.bind') ?? []
+  const first = binds()
+  for (let turn = 0; turn < 59; turn++) await clock.advance(500)
+  expect(binds()).toHaveLength(25)
+  for (let turn = 0; turn < 10; turn++) await clock.advance(500)
+  expect(binds()).toEqual([...first, ...first])
   await shovel.stop()
 })

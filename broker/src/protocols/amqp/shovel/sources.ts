@@ -18,6 +18,10 @@ export interface Source {
 
 /** A queue that collects for a shovel which has gone is deleted after this time. */
 const COLLECTING_MS = 7 * 86_400_000
+/** Nobody tells a link that its bindings went with a deleted exchange, so it makes them again after so many looks. */
+const RENEWED_AFTER = 60
+/** New bindings must not wait for the renewal of thousands. */
+const RENEWED_AT_ONCE = 10
 
 /** Declares what is missing at the source. Rejects with an Error when the source refuses. */
 export async function openSource(
@@ -121,10 +125,14 @@ async function federatedExchange(
     ...(messageTtlMs && { 'x-message-ttl': messageTtlMs }),
   }
   let bound = new Map<string, Bound>()
+  let doubted: string[] = []
+  let looks = 0
   return {
     queue,
     messages: await ensureQueue(channel, queue, tableOf(given)),
     async follow() {
+      if (doubted.length === 0 && ++looks % RENEWED_AFTER === 0) doubted = [...bound.keys()]
+      for (const key of doubted.splice(0, RENEWED_AT_ONCE)) bound.delete(key)
       const wanted = new Map<string, Bound>()
       for (const {
         source,
