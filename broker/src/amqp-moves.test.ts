@@ -162,6 +162,27 @@ test('a client id is freed though its owner dies over that, and the next comes l
   expect(temporaryQueues()).toEqual([])
 })
 
+test.each(['client id', 'source', 'target', 'subscription'])(
+  'the queue of a refused %s goes though its owner has stored it and died, and the next comes late',
+  async (kind) => {
+    const commit = cluster.storage.commit.bind(cluster.storage)
+    vi.spyOn(cluster.storage, 'commit').mockImplementationOnce((...given) =>
+      commit(...given).then(() => new Promise(() => undefined)),
+    )
+    const desiredCapabilities = kind === 'client id' ? ['sole-connection-for-container'] : []
+    const client = await (await benchAt(far)).client('c', { desiredCapabilities })
+    const target = { name: 'target', dynamic: true } as const
+    if (kind === 'target') client.send({ name: 'attach', handle: 0, role: false, target })
+    if (kind === 'source') await client.receiver(0, { dynamic: true })
+    if (kind === 'subscription')
+      await client.receiver(0, { address: text('t'), capabilities: ['topic'] })
+    await cluster.clock.advance(100)
+    await crash(40_000)
+    await cluster.clock.advance(10_000)
+    expect(temporaryQueues()).toEqual([])
+  },
+)
+
 describe('a client that comes again while its broker of before cannot reach the owner', () => {
   const address = text(queue)
   const RECEIVER = { role: true, source: { name: 'source', address, timeout: 10 } } as const

@@ -43,6 +43,9 @@ import type { Amqp10Services } from './services.ts'
 import { Session } from './session.ts'
 import { Transactions } from './transactions.ts'
 
+/** Queues that go with their links have such names. */
+const OF_A_LINK = /^amq\.(dyn|sub)-/
+
 /** The endpoint's view of the connection that has the socket. */
 export interface Transport {
   readonly outbox: Outbox
@@ -438,6 +441,10 @@ export class Endpoint implements FrameTaker {
   async own<T>(name: string, making: Promise<T>): Promise<T> {
     try {
       return await making
+    } catch (error) {
+      // The link is refused, so its client never learns the name.
+      if (OF_A_LINK.test(name)) void deleteExclusive(this, name)
+      throw error
     } finally {
       this.#ownQueues.add(name)
       // The client went while it was made.
@@ -447,7 +454,7 @@ export class Endpoint implements FrameTaker {
 
   /** The queue was made for a link of this connection, and the client has not given it up. */
   hasMade(name: string): boolean {
-    return this.#ownQueues.has(name) && /^amq\.(dyn|sub)-/.test(name)
+    return this.#ownQueues.has(name) && OF_A_LINK.test(name)
   }
 
   async deleteOwn(name: string): Promise<void> {
