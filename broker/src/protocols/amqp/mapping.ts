@@ -125,7 +125,7 @@ export interface Delivery {
   readonly body: Buffer
 }
 
-const STREAM_OFFSET = 'x-stream-offset'
+export const STREAM_OFFSET = 'x-stream-offset'
 const PROPERTIES_BYTES_MAX = FRAME_BYTES_MAX - FRAME_OVERHEAD_BYTES - HEADER_BYTES
 
 export interface DeliveredFrom {

@@ -2,8 +2,10 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { frameOf } from '../../../testing/amqp-fixtures.ts'
 import { settle, VirtualClock } from '../../../testing/virtual-clock.ts'
+import { long } from '../codec/field-table.ts'
 import { FrameReader, type TakeFrame } from '../codec/frame-reader.ts'
 import { decodeMethod, encodeMethod } from '../codec/methods.ts'
+import { changeHeaders } from '../codec/properties.ts'
 import { FRAME_BYTES_MAX } from '../limits.ts'
 import { FrameType, type Method } from '../packets.ts'
 import type { AmqpServices } from '../services.ts'
@@ -217,6 +219,58 @@ test.each([3, 'queue-length'])(
     links[2]?.confirm(2)
     await settle()
     expect(onDone).toHaveBeenCalledOnce()
+  },
+)
+
+/** The source gives three messages with offsets, and the destination ends the connection after it has confirmed some. */
+async function reconnected(confirmed: readonly number[]) {
+  const { to, from, clock, links } = await started(QUEUES)
+  for (const tag of [1, 2, 3])
+    from.deliver(tag, changeHeaders(Buffer.alloc(2), { 'x-stream-offset': long(10 * tag) }))
+  for (const deliveryTag of confirmed) to.say({ name: 'basic.ack', deliveryTag, multiple: false })
+  const close = async (link: ScriptedLink | undefined, replyText: string) => {
+    link?.say({ name: 'channel.close', replyCode: 0, replyText, classId: 0, methodId: 0 })
+    await settle()
+    await clock.advance(2_000)
+  }
+  await close(to, 'INTERNAL_ERROR')
+  const asked = () =>
+    links
+      .at(-1)
+      ?.heard.flatMap((one) =>
+        one.name === 'basic.consume' ? [one.arguments.get('x-stream-offset')] : [],
+      )
+  return { clock, links, close, asked }
+}
+
+test.each([
+  [[], 10],
+  [[1, 3], 20],
+  [[1, 2, 3], 30],
+])(
+  'Shovel from a stream that has had %j confirmed goes on at offset %i',
+  async (confirmed, offset) => {
+    const { links, close, asked } = await reconnected(confirmed)
+    expect(asked()).toEqual([long(offset)])
+    await close(links[3], 'INTERNAL_ERROR')
+    expect(asked()).toEqual([long(offset)])
+  },
+)
+
+test('Shovel gives up an offset that a queue refuses, whose messages were in a stream once', async () => {
+  const { links, close, asked } = await reconnected([])
+  await close(links[3], "PRECONDITION_FAILED - invalid arg 'x-stream-offset' for queue 'q'")
+  expect(asked()).toEqual([undefined])
+})
+
+test.each([true, false])(
+  'Shovel gives up an offset only if nothing comes from it: %s',
+  async (isSilent) => {
+    const { links, clock, asked } = await reconnected([])
+    if (!isSilent) links[3]?.deliver(1)
+    await clock.advance(30_000)
+    await clock.advance(2_000)
+    expect(asked()).toEqual([isSilent ? undefined : long(10)])
   },
 )
 

@@ -2,14 +2,14 @@
  * A shovel for as long as this broker has it: takes messages from a queue, there or here, publishes them at the other side,
  * and acknowledges each when that side has confirmed it. What was under way when a side dies comes again.
  */
-import type { Clock } from '../../../core/ports/clock.ts'
+import type { Clock, Timer } from '../../../core/ports/clock.ts'
 import { KeptConnection, type KeptConnectionStatus } from '../../shared/kept-connection.ts'
 import type { Task } from '../../shared/task-host.ts'
 import { EMPTY_TABLE, long, text } from '../codec/field-table.ts'
 import type { FrameView, TakeFrame } from '../codec/frame-reader.ts'
 import { changeHeaders, changeProperties, decodeProperties, FLAG } from '../codec/properties.ts'
 import { LINK_TAG } from '../consumer.ts'
-import { fitted, plainOf } from '../mapping.ts'
+import { fitted, plainOf, STREAM_OFFSET } from '../mapping.ts'
 import type { Field, MethodOf } from '../packets.ts'
 import type { AmqpServices } from '../services.ts'
 import { type Carried, type ChannelEvents, ClientChannel } from './client-channel.ts'
@@ -49,6 +49,8 @@ interface Side {
 
 /** How often a link of federation looks at the bindings, or the consumers, that it serves. */
 const FOLLOW_MS = 500
+/** A stream that does not repeat a message in this time was made anew, and would give nothing until it is as long again. */
+const REPEATED_MS = 30_000
 /**
  * Tells where a copied message has been, as federation of RabbitMQ does: two clusters that copy from each other do not send
  * it round.
@@ -62,6 +64,7 @@ export class Shovel implements Task<ShovelDefinition> {
   readonly #kept: KeptConnection
   readonly #bindings = new Map<string, Bound>()
   #run: Run | undefined
+  #offset: Field | undefined
   #moved = 0
   #looped = 0
   /** The sum of moved and looped messages at which `delete-after` ends it. */
@@ -105,7 +108,7 @@ export class Shovel implements Task<ShovelDefinition> {
     this.#run = run
     try {
       // A side that never answers must not hold up a stop.
-      const reason = await Promise.race([run.begin(this.#bindings), run.ended])
+      const reason = await Promise.race([run.begin(this.#bindings, this.#offset), run.ended])
       if (reason !== undefined) return reason
       connected()
       return await run.ended
@@ -113,6 +116,7 @@ export class Shovel implements Task<ShovelDefinition> {
       this.#isDone = run.isDone
       this.#run = undefined
       run.close()
+      this.#offset = run.nextOffset
     }
   }
 
@@ -144,8 +148,12 @@ class Run {
   #destination: Side | undefined
   /** Links are here from their beginning, so that one whose channel never opens is closed too. */
   readonly #links: Link[] = []
-  /** Tags at the source by the number of the publish. */
-  readonly #unconfirmed = new Map<number, number>()
+  /** Deliveries of the source by the number of the publish. */
+  readonly #unconfirmed = new Map<number, { tag: number; properties: Buffer }>()
+  #lastProperties: Buffer | undefined
+  /** A stream is read from here; undefined: from its end. */
+  #offset: Field | undefined
+  #silence: Timer | undefined
   #published = 0
   #isConsuming = false
   #isClosed = false
@@ -161,17 +169,31 @@ class Run {
     })
   }
 
+  /** A stream gives nothing back, so the next run asks for the first message that was not confirmed, or else for the last. */
+  get nextOffset(): Field | undefined {
+    const { source, federated } = this.#definition
+    if (source.queue === undefined || federated !== undefined) return undefined
+    const [first] = this.#unconfirmed.values()
+    const properties = first?.properties ?? this.#lastProperties
+    if (properties === undefined) return this.#offset
+    return decodeProperties(properties, FLAG.headers).headers?.get(STREAM_OFFSET)
+  }
+
   end(reason: string): void {
+    // The offset is given up if the source is silent at it, or refuses it: messages keep the header in queues that are no streams.
+    if (reason.includes(STREAM_OFFSET)) this.#offset = undefined
     this.#end(reason)
   }
 
   close(): void {
     this.#isClosed = true
+    this.#silence?.cancel()
     for (const link of this.#links.splice(0).reverse()) link.close()
   }
 
   /** Rejects with an Error when a side cannot be reached, or refuses. */
-  async begin(made: Map<string, Bound>): Promise<void> {
+  async begin(made: Map<string, Bound>, offset: Field | undefined): Promise<void> {
+    this.#offset = offset
     const { source, destination, prefetch, federated } = this.#definition
     this.#destination = await this.#open(destination, {
       delivered: () => undefined,
@@ -202,6 +224,11 @@ class Run {
     const prefetchCount = Math.min(prefetch, this.#left)
     await channel.ask({ name: 'basic.qos', prefetchSize: 0, prefetchCount, global: false })
     await this.#follow(channel, from)
+    if (offset === undefined || this.#isClosed) return
+    this.#silence = this.#options.clock.after(REPEATED_MS, () => {
+      if (this.#lastProperties === undefined)
+        this.end(`the source has nothing at the last ${STREAM_OFFSET}`)
+    })
   }
 
   /** Consumes while messages are wanted. The upstream's own consumers come before a link of federation. */
@@ -210,7 +237,9 @@ class Run {
     const consumerTag = federated ? `${LINK_TAG}${federated.upstream}` : ''
     const isWanted = (await source.follow?.()) ?? true
     if (isWanted && !this.#isConsuming) {
-      const given = federated?.kind === 'queue' ? new Map([['x-priority', long(-1)]]) : EMPTY_TABLE
+      const given = new Map<string, Field>()
+      if (federated?.kind === 'queue') given.set('x-priority', long(-1))
+      if (this.#offset !== undefined) given.set(STREAM_OFFSET, this.#offset)
       await channel.ask({
         name: 'basic.consume',
         ticket: 0,
@@ -267,6 +296,7 @@ class Run {
     const [to, from] = [this.#destination, this.#source]
     if (to === undefined || from === undefined || this.#left === 0) return
     this.#left--
+    this.#lastProperties = given
     const { deliveryTag } = method
     // The user there is nobody here.
     const isSigned = (given.readUInt16BE(0) & FLAG.userId) !== 0
@@ -282,7 +312,7 @@ class Run {
     }
     const { queue, exchange = queue === undefined ? method.exchange : '' } = destination
     const routingKey = queue ?? destination.routingKey ?? method.routingKey
-    this.#unconfirmed.set(++this.#published, deliveryTag)
+    this.#unconfirmed.set(++this.#published, { tag: deliveryTag, properties: given })
     // A message for a queue that was deleted would be confirmed, and dropped.
     to.channel.publish(
       { exchange, routingKey, mandatory: queue !== undefined },
@@ -291,7 +321,7 @@ class Run {
   }
 
   #confirmed({ deliveryTag: last, multiple }: MethodOf<'basic.ack'>): void {
-    for (const [number, tag] of this.#unconfirmed) {
+    for (const [number, { tag }] of this.#unconfirmed) {
       if (number > last) break
       if (!multiple && number !== last) continue
       this.#unconfirmed.delete(number)
