@@ -14,7 +14,7 @@ export const NEUTRAL = 'headers'
 const PROPERTIES = '-properties'
 
 const MESSAGE_ID = 'message-id'
-export const MOVED_FROM = 'moved-from'
+const MOVED_FROM = 'moved-from'
 
 /** The header that becomes the record's key. */
 const KEY = 'key'

@@ -37,9 +37,14 @@ export function producersKey(log: string): string {
   return part(log, 'producers')
 }
 
-/** Holds the tokens of exactly-once messages in closed segments. */
+/** Holds the tokens of exactly-once messages up to the last checkpoint. */
 export function tokensKey(log: string): string {
   return part(log, 'tokens')
+}
+
+/** Holds the tokens of a batch since then. Older brokers look for them in the headers of its records. */
+export function batchTokensKey(log: string, base: number): string {
+  return `${tokensKey(log)}${padded(base)}`
 }
 
 /** Holds the stamps of a stream's messages. Older brokers neither read nor write it. */

@@ -1,85 +1,83 @@
 /**
- * Tokens of the newest exactly-once messages, delayed records and dead letters in a log, by which a repetition is known: whoever published one sends it
- * again when the owner of the log dies before its answer. Kept with the log like its producers: stored when a segment is
- * closed, read from the records of the open one.
+ * Tokens of the newest exactly-once messages, delayed records and dead letters in a log, by which a repetition is known: whoever
+ * published one sends it again when the owner of the log dies before its answer. The tokens of a batch are a key in its commit,
+ * until a checkpoint replaces those keys. They are never read from records, since clients can write any header.
  */
-import {
-  attributes,
-  batchAttribute,
-  decodeRecordBatch,
-  producerId,
-  RecordBatchError,
-  type StoredRecord,
-} from '@robust/storage-adapters'
+import type { StorageAdapter } from '@robust/storage-adapters'
 import { forgetOldest } from '../forget-oldest.ts'
 import { TOKENS_REMEMBERED_MAX } from '../limits.ts'
-import { repeatedToken, textHeader } from '../queues/headers.ts'
-import { cameByAddress, fromRecord, MOVED_FROM } from '../record.ts'
+import { repeatedToken } from '../queues/headers.ts'
+import type { ShardWriter } from '../shard-writer.ts'
+import { decodeJson, encodeJson, rangeOf, scanAll } from '../stored.ts'
+import { batchTokensKey, tokensKey } from './log-keys.ts'
 
 export class MessageTokens {
+  readonly #log: string
+  readonly #writer: ShardWriter
   /** The oldest first. */
   readonly #tokens = new Set<string>()
-  /** So many of the newest have records that are not staged yet. */
-  #pending = 0
+  /** The records of these are not staged yet. */
+  readonly #pending: string[] = []
+  /** The keys of batches since the last checkpoint begin here, and hold so many tokens. */
+  #recent: { readonly from: string; count: number } | undefined
 
-  get isEmpty(): boolean {
-    return this.#tokens.size === 0
+  constructor(log: string, writer: ShardWriter) {
+    this.#log = log
+    this.#writer = writer
+  }
+
+  /** Rejects with a StorageError. */
+  async load(storage: StorageAdapter): Promise<void> {
+    const checkpoint = tokensKey(this.#log)
+    for await (const { key, value } of scanAll(storage, this.#writer.shard, rangeOf(checkpoint))) {
+      const tokens = decodeJson<string[]>(value)
+      for (const token of tokens) this.#note(token)
+      if (key !== checkpoint) this.#countRecent(key, tokens.length)
+    }
+  }
+
+  get hasPending(): boolean {
+    return this.#pending.length > 0
   }
 
   has(token: string): boolean {
     return this.#tokens.has(token)
   }
 
-  note(token: string): void {
-    forgetOldest(this.#tokens.add(repeatedToken(token)), TOKENS_REMEMBERED_MAX)
-  }
-
   /** The record of the token waits for the end of the turn. */
-  notePending(token: string): void {
-    if (this.has(repeatedToken(token))) return
-    this.note(token)
-    this.#pending++
+  notePending(given: string): void {
+    const token = repeatedToken(given)
+    if (this.has(token)) return
+    this.#note(token)
+    this.#pending.push(token)
   }
 
-  /** The records of all tokens are staged. */
-  staged(): void {
-    this.#pending = 0
+  /** The caller has staged the batch of the pending tokens at this offset, in the same commit. */
+  stage(base: number): void {
+    if (!this.hasPending) return
+    const tokens = this.#pending.splice(0)
+    const key = batchTokensKey(this.#log, base)
+    if (this.#countRecent(key, tokens.length) >= TOKENS_REMEMBERED_MAX) this.checkpoint()
+    else this.#writer.put(key, encodeJson(tokens))
   }
 
-  noteBatch(batch: Uint8Array): void {
-    for (const record of recordsWithTokens(batch)) {
-      // The ids that producers give their own records are no tokens.
-      const isMessage = record.headers[0]?.[0] === 'address'
-      const token =
-        textHeader(record, MOVED_FROM) ?? (isMessage ? fromRecord(record).message.token : '')
-      if (token !== '') this.note(token)
-    }
+  checkpoint(): void {
+    if (this.#recent === undefined) return
+    // A token that is stored ahead of its record would make the next owner drop the repetition of a lost message.
+    const staged = [...this.#tokens].slice(0, Math.max(0, this.#tokens.size - this.#pending.length))
+    const key = tokensKey(this.#log)
+    this.#writer.put(key, encodeJson(staged))
+    this.#writer.deleteRange(this.#recent.from, rangeOf(key).to)
+    this.#recent = undefined
   }
 
-  /** A token that is stored ahead of its record would make the next owner drop the repetition of a lost message. */
-  checkpoint(): readonly string[] {
-    return [...this.#tokens].slice(0, Math.max(0, this.#tokens.size - this.#pending))
+  #note(token: string): void {
+    forgetOldest(this.#tokens.add(token), TOKENS_REMEMBERED_MAX)
   }
 
-  restore(tokens: readonly string[]): void {
-    for (const token of tokens) this.note(token)
+  #countRecent(key: string, tokens: number): number {
+    this.#recent ??= { from: key, count: 0 }
+    this.#recent.count += tokens
+    return this.#recent.count
   }
-}
-
-/** Only brokers write tokens. Their batches have no producer id and no compression, and can always be read. */
-function recordsWithTokens(batch: Uint8Array): readonly StoredRecord[] {
-  if (attributes(batch) & (batchAttribute.compressionMask | batchAttribute.control)) return []
-  if (producerId(batch) >= 0) return []
-  try {
-    const [first] = decodeRecordBatch(batch, 1)
-    return first && (cameByAddress(first) || mayHaveMoves(batch)) ? decodeRecordBatch(batch) : []
-  } catch (error) {
-    if (error instanceof RecordBatchError) return []
-    throw error
-  }
-}
-
-/** Dead letters and delayed records come without an address. A search of the bytes spares opening all other batches. */
-function mayHaveMoves(batch: Uint8Array): boolean {
-  return Buffer.from(batch.buffer, batch.byteOffset, batch.byteLength).includes(MOVED_FROM)
 }

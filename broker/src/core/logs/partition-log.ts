@@ -53,7 +53,6 @@ import {
   segmentsPrefix,
   stampsKey,
   stateKey,
-  tokensKey,
 } from './log-keys.ts'
 import { type LogPolicy, segmentBytesOf, segmentMsOf } from './log-policy.ts'
 import { MessageTokens } from './message-tokens.ts'
@@ -174,7 +173,7 @@ export class PartitionLog {
   readonly name: string
   readonly producers = new Producers()
   readonly verifications = new Verifications()
-  readonly #tokens = new MessageTokens()
+  readonly #tokens: MessageTokens
   readonly #repeats = new Repeats()
   /** Some of the pending records have stamps. */
   #isStamped = false
@@ -206,6 +205,7 @@ export class PartitionLog {
 
   constructor(options: PartitionLogOptions) {
     this.#options = options
+    this.#tokens = new MessageTokens(options.name, options.writer)
     this.name = options.name
     this.#measuredAtMs = options.clock.nowMs()
   }
@@ -230,8 +230,7 @@ export class PartitionLog {
     for await (const { value } of scanAll(storage, writer.shard, rangeOf(abortedPrefix(name)))) {
       aborted.push(decodeJson<AbortedTransaction>(value))
     }
-    const tokens = await storage.get(writer.shard, tokensKey(name))
-    if (tokens !== undefined) this.#tokens.restore(decodeJson(tokens))
+    await this.#tokens.load(storage)
     const stamps = await storage.get(writer.shard, stampsKey(name))
     if (stamps !== undefined) this.#repeats.restore(decodeJson(stamps))
     this.segments = new Segments(closed)
@@ -261,7 +260,6 @@ export class PartitionLog {
         if (baseOffset(batch) < from) continue
         this.#open ??= this.segments.begin(baseOffset(batch), maxTimestamp(batch))
         this.segments.grow(batch, nowMs)
-        this.#tokens.noteBatch(batch)
       }
       if (batches.length === 0 || next >= endOffset) return
     }
@@ -545,15 +543,15 @@ export class PartitionLog {
     this.#pendingBytes = 0
     const batch = encodeRecordBatch(records, { baseOffset: 0, leaderEpoch: 0 })
     this.#appendTime(batch)
-    if (this.#isStamped) {
-      this.#isStamped = false
+    if (this.#isStamped || this.#tokens.hasPending) {
       const { writer, clock } = this.#options
       writer.batch(() => {
-        this.#stage(batch, done, records)
+        this.#tokens.stage(this.#stage(batch, done, records))
+        if (!this.#isStamped) return
+        this.#isStamped = false
         writer.put(stampsKey(this.name), encodeJson(this.#repeats.checkpoint(clock.nowMs())))
       })
     } else this.#stage(batch, done, records)
-    this.#tokens.staged()
   }
 
   /** The batch gets the time of now, ms, where the log wants it so; undefined: it keeps its own. */
@@ -624,16 +622,14 @@ export class PartitionLog {
     })
   }
 
-  /** The next owner learns of producers and tokens from this, and from the batches behind it. */
+  /** The next owner learns of producers from this, and from the batches behind it. */
   #checkpoint(): void {
     const { writer } = this.#options
     // Until this one is stored, the next owner needs the markers behind the one before.
     if (this.#openCheckpoint !== undefined) writer.pin(this.name, this.#openCheckpoint)
     const isOpen = this.producers.firstOpenOffset !== undefined
     this.#openCheckpoint = isOpen ? writer.endOf(this.name) : undefined
-    if (!this.#tokens.isEmpty) {
-      writer.put(tokensKey(this.name), encodeJson(this.#tokens.checkpoint()))
-    }
+    this.#tokens.checkpoint()
     if (!this.producers.isEmpty) {
       const stored = this.producers.checkpoint(writer.endOf(this.name))
       writer.put(producersKey(this.name), encodeJson(stored))
