@@ -31,9 +31,10 @@ async function broker({ oldest, newest }: { oldest: number; newest: number }) {
 }
 
 test.each([
-  ['of this version', { oldest: 3, newest: 4 }, 4],
-  ['of the version before', { oldest: 3, newest: 3 }, 3],
-  ['of the version after', { oldest: 4, newest: 5 }, 4],
+  ['of this version', { oldest: 3, newest: 5 }, 5],
+  ['of the version before', { oldest: 3, newest: 4 }, 4],
+  ['of the oldest version', { oldest: 3, newest: 3 }, 3],
+  ['of the version after', { oldest: 5, newest: 6 }, 5],
 ])('a broker %s is spoken with in a version that both know', async (_who, versions, spoken) => {
   const { address, accepted } = await broker(versions)
   const { signal } = new AbortController()

@@ -13,8 +13,8 @@ import {
 import type { PeerStream } from './peer-link.ts'
 
 const SERVICE = 'robust.broker.v1'
-/** The newest first. Brokers are replaced one after the other, so each speaks with those of the version before. */
-const VERSIONS = [4, 3] as const
+/** Brokers are replaced one after the other, so each speaks with those of the version before. */
+const VERSIONS = { protocolVersion: 5, oldestVersion: 3 }
 const FRAME_KIND = 16
 const LIVE_KIND = 17
 /** The largest message that a client may be allowed to send, and what else is in its frame. */
@@ -33,11 +33,9 @@ export function peerService(
   identity: () => PeerIdentity,
   accept: (stream: PeerStream) => void,
 ): LinkService {
-  const [protocolVersion, oldestVersion] = VERSIONS
   return {
     ...CHANNEL,
-    protocolVersion,
-    oldestVersion,
+    ...VERSIONS,
     callers: ['broker'],
     name: SERVICE,
     greet: () => identity(),
@@ -57,15 +55,16 @@ interface Dial {
   readonly signal: AbortSignal
 }
 
-/** In the newest version, then in the one before. Rejects with LinkRefusedError or LinkBrokenError. */
+/** In the newest version, then in those before. Rejects with LinkRefusedError or LinkBrokenError. */
 export async function dialPeer(options: Dial): Promise<PeerStream> {
-  const [newest, before] = VERSIONS
-  try {
-    return await dialIn(newest, options)
-  } catch (error) {
-    if (!(error instanceof LinkRefusedError) || options.signal.aborted) throw error
-    return dialIn(before, options)
+  for (let version = VERSIONS.protocolVersion; version > VERSIONS.oldestVersion; version--) {
+    try {
+      return await dialIn(version, options)
+    } catch (error) {
+      if (!(error instanceof LinkRefusedError) || options.signal.aborted) throw error
+    }
   }
+  return dialIn(VERSIONS.oldestVersion, options)
 }
 
 async function dialIn(protocolVersion: number, { node, ...dial }: Dial): Promise<PeerStream> {
