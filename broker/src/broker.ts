@@ -49,6 +49,7 @@ import { publishDue } from './due-records.ts'
 import { registrationOf, withPorts } from './endpoints.ts'
 import { type ComposedExchanges, composeExchanges, goesWithQueue } from './exchanges.ts'
 import { composeRelays, recordInTopic } from './fan-out.ts'
+import { BACKLOGS_SINCE } from './functions/backlogs.ts'
 import { type GroupResources, GroupShard } from './functions/group-shard.ts'
 import { Scheduled } from './functions/scheduled.ts'
 import { createAdminService } from './grpc/admin-service.ts'
@@ -457,7 +458,10 @@ function functionsOf(
     schedule: (parts) =>
       new Scheduled({
         ...parts,
-        publish: (message) => publishDue({ messaging: messaging(), topics, metadata }, message),
+        publish: (message, setAside) =>
+          publishDue({ messaging: messaging(), topics, metadata }, message, setAside),
+        offer: (message, queue) => messaging().offer(message, queue),
+        hasBacklogs: () => everyoneSpeaks(BACKLOGS_SINCE),
       }),
     queues: (parts) => queues.host(parts),
     transactions: (parts) => transactions.host(parts),

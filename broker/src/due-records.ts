@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import type { NewRecord } from '@robust/storage-adapters'
 import type { MetadataCache } from './cluster/metadata-cache.ts'
-import { type Message, MOVE_TOKEN } from './core/message.ts'
+import { type Message, MOVE_TOKEN, type SetAside } from './core/message.ts'
 import { verbatimAt } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
 import { HEADER, textHeader, withHeader } from './core/queues/headers.ts'
@@ -34,7 +34,7 @@ export function dueAddress({ topic, partition }: Place): string {
 /** The record has its value already. */
 export function dueRecord(place: Place, record: NewRecord): Message {
   const { topic } = place
-  // It is sent again when an owner dies. The partition tells that by the token, which its next owner finds in the record.
+  // It is sent again when an owner dies. The partition tells that by the token.
   const token = textHeader(record, HEADER.movedFrom) ?? `${MOVE_TOKEN}${randomUUID()}`
   const named = withHeader(record, [HEADER.movedFrom, Buffer.from(token)])
   return { ...messageWith(topic, named), address: dueAddress(place), payload: NO_BYTES }
@@ -44,9 +44,10 @@ export function dueRecord(place: Place, record: NewRecord): Message {
 export async function publishDue(
   { messaging, topics, metadata }: DueParts,
   message: Message,
+  setAside?: SetAside,
 ): Promise<void> {
   if (!message.address.startsWith(PREFIX)) {
-    await messaging.publishAndWait(message)
+    await messaging.publishAndWait(message, { setAside })
     return
   }
   const [id = '', partition = '0'] = message.address.slice(PREFIX.length).split('/')

@@ -128,7 +128,9 @@ export class Forwarder {
         isStream === true ? (more.stamps?.[log] ?? this.#options.stamps.next(log)) : undefined
       this.#place({ kind: 'log', shard, log, stamp, epoch: 0 }, pending, byNode)
     }
-    for (const { shard, queue, knownAt, delayMs } of queues) {
+    for (const bound of queues) {
+      if (receipt?.setAside?.(message, bound, false) === true) continue
+      const { shard, queue, knownAt, delayMs } = bound
       const stamp = this.#options.stamps.next(queue)
       this.#place(
         { kind: 'queue', shard, queue, knownAt, delayMs, stamp, epoch: 0 },
@@ -362,8 +364,15 @@ export class Forwarder {
 
   /** A queue takes no more. Who can be told so is told; others wait until there is room. */
   #isFull(parcel: Parcel<Pending>, flow: Flow<Pending>): void {
-    const { published } = parcel
+    const { published, place } = parcel
     const { receipt, message } = published
+    if (place.kind === 'queue' && receipt?.setAside !== undefined) {
+      if (receipt.setAside(message, place, true)) {
+        this.#arrived(flow)
+        this.#confirm(published)
+      } else this.#returned(parcel, flow, FULL_RETRY_MS)
+      return
+    }
     const mustWait = message.qos > 0 && receipt !== undefined && receipt.refusable !== true
     if (mustWait && receipt.givesUp?.() !== true) {
       this.#returned(parcel, flow, FULL_RETRY_MS)

@@ -7,6 +7,7 @@ export function jointReceipt(receipt: PublishConfirm, parts: number): PublishCon
   return {
     refusable: receipt.refusable === true,
     givesUp: receipt.givesUp,
+    setAside: receipt.setAside,
     isSilent: receipt.isSilent === true,
     ...(receipt.source && { source: receipt.source }),
     slow: (ms) => receipt.slow?.(ms),

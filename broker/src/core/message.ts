@@ -1,5 +1,6 @@
 /** A message on its way, the same for every protocol, and who may receive it. */
 import type { Source } from './publish-source.ts'
+import type { BoundQueue } from './queues/queue-table.ts'
 
 /**
  * A message as its protocol's own packet lies in a buffer. It may be passed on as it is to a receiver of the same protocol
@@ -112,6 +113,7 @@ export interface PublishConfirm {
   readonly refusable?: boolean
   /** True: the publisher can wait no longer, so a full queue goes without the message. All others still get it. */
   readonly givesUp?: (() => boolean) | undefined
+  readonly setAside?: SetAside | undefined
   /** The publisher's session ends with its connection, so it never sends the message again under the same token. */
   readonly isNeverRepeated?: boolean
   /** Nobody waits: `settle` need not be called. */
@@ -121,6 +123,12 @@ export interface PublishConfirm {
   /** Storage is short of room: the publisher should be read slower for so long. Called before `publish` returns. */
   slow?(ms: number): void
 }
+
+/**
+ * True: the publisher itself keeps the message for this queue, so nobody waits for the queue. It is asked before the message
+ * is sent there, and whenever the queue is full.
+ */
+export type SetAside = (message: Message, queue: BoundQueue, isFull: boolean) => boolean
 
 export type PublishOutcome = 'accepted' | 'refused'
 

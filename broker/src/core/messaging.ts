@@ -250,7 +250,8 @@ export class Messaging {
       if (delayMs > 0 && outcome === 'accepted') this.#options.clock.after(delayMs, tell)
       else tell()
     }
-    return { refusable: receipt.refusable === true, givesUp: receipt.givesUp, settle }
+    const { givesUp, setAside } = receipt
+    return { refusable: receipt.refusable === true, givesUp, setAside, settle }
   }
 
   /** Somebody wants what is published to the topic's address, besides the topic itself. */
@@ -320,6 +321,21 @@ export class Messaging {
     return this.#forward(message, { ...NOBODY, logs })
   }
 
+  /** Puts a message that was set aside into its queue alone. False: the queue is still full. */
+  offer(message: Message, queue: BoundQueue): Promise<boolean> {
+    return new Promise((resolve) => {
+      const receipt: PublishConfirm = {
+        settle: () => resolve(true),
+        setAside: (_message, _queue, isFull) => {
+          if (isFull) resolve(false)
+          return isFull
+        },
+      }
+      const route = { ...NOBODY, queues: [queue] }
+      this.#forwarder.forward(message, route, { receipt, retainedShard: -1 })
+    })
+  }
+
   #forward(message: Message, route: Route, stamps?: Stamped['stamps']): Promise<void> {
     return new Promise((resolve) => {
       const receipt = { settle: () => resolve() }
@@ -330,7 +346,7 @@ export class Messaging {
   /** Resolves when the qos of the message holds. Without room it waits, or rejects with REFUSED if it is `refusable`. */
   publishAndWait(
     message: Message,
-    how: Pick<PublishConfirm, 'refusable' | 'givesUp'> = {},
+    how: Pick<PublishConfirm, 'refusable' | 'givesUp' | 'setAside'> = {},
   ): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (outcome: string): void => {

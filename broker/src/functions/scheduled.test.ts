@@ -1,7 +1,10 @@
 import { createMemoryStorage } from '@robust/storage-adapters'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
+import type { QoS } from '../core/message.ts'
 import { shardOf } from '../core/shard-hash.ts'
+import { rangeOf } from '../core/stored.ts'
 import { CoreCluster, messageTo, TestClient, wanting } from '../testing/core-cluster.ts'
+import { valuesOf } from '../testing/queue-fixtures.ts'
 
 async function subscriberAt(cluster: CoreCluster, node: string): Promise<TestClient> {
   const client = new TestClient()
@@ -91,3 +94,91 @@ test.each(['a', 'b'])(
     expect(client.live).toEqual(['twin', 'twin'])
   },
 )
+
+describe('due messages for a full queue', () => {
+  const TEXTS = Array.from({ length: 600 }, (_, at) => String(at))
+
+  async function begin({ qos = 1 as QoS, hasBacklogs = true } = {}) {
+    const cluster = new CoreCluster(createMemoryStorage(), 2)
+    cluster.hasBacklogs = hasBacklogs
+    const { messaging, queues } = cluster.join('a')
+    cluster.join('b')
+    const shard = shardOf('schedule', 't/a', 2)
+    await cluster.ownAll((each) => (each === shard ? 'b' : 'a'))
+    const { client } = queues
+    const { live } = await subscriberAt(cluster, 'a')
+    await client.create('full', { bindings: ['t/#'], policy: { lengthMax: 1 } })
+    await client.create('roomy', { bindings: ['t/#'] })
+    const send = async (texts: readonly string[]) => {
+      const dueAtMs = cluster.clock.wallMs() + 10
+      await Promise.all(
+        texts.map((text) => messaging.schedule(messageTo('t/a', text, { qos }), dueAtMs)),
+      )
+      await cluster.clock.advance(10)
+    }
+    const widen = (lengthMax: number) => client.change('full', () => ({ policy: { lengthMax } }))
+    const stored = async (name: string) => {
+      await cluster.clock.advance(3_000)
+      const reply = await client.ask(name, { kind: 'peek', max: 1_000, after: undefined })
+      return reply.kind === 'peeked' ? valuesOf(reply.messages) : []
+    }
+    const left = () => cluster.storage.scan({ shard, ...rangeOf('backlog/'), limit: 1 })
+    await send(TEXTS)
+    return { cluster, client, shard, live, send, widen, stored, left }
+  }
+
+  test.each([0, 1] as const)('hold up nobody else, and follow in order: qos %i', async (qos) => {
+    const { live, send, widen, stored, left } = await begin({ qos })
+    expect(await stored('roomy')).toEqual(TEXTS)
+    await widen(100)
+    await send(['last'])
+    expect(await stored('full')).toEqual(TEXTS.slice(0, 100))
+    await widen(1_000)
+    expect(await stored('full')).toEqual([...TEXTS, 'last'])
+    expect(live).toEqual([...TEXTS, 'last'])
+    expect(await left()).toEqual([])
+  })
+
+  test('are sent by the next owner, to that queue alone, also after a failed read', async () => {
+    const { cluster, shard, live, send, widen, stored } = await begin()
+    await cluster.clock.advance(1_000)
+    await cluster.kill('b')
+    await cluster.own(shard, 'a')
+    await widen(1_000)
+    await send(['last'])
+    vi.spyOn(cluster.storage, 'scan').mockRejectedValueOnce(new Error('no answer'))
+    expect(await stored('full')).toEqual([...TEXTS, 'last'])
+    expect(live).toEqual([...TEXTS, 'last'])
+  })
+
+  test('get their turn among many queues that stay full', async () => {
+    const { client, send, stored } = await begin()
+    for (let at = 0; at < 70; at++) {
+      await client.create(`q${at}`, { bindings: ['t/#'], policy: { lengthMax: 1 } })
+    }
+    await send(['one', 'two'])
+    for (const name of ['q68', 'q69']) {
+      await client.change(name, () => ({ policy: { lengthMax: 2 } }))
+      expect(await stored(name)).toEqual(['one', 'two'])
+    }
+  })
+
+  test.each(['queue', 'tenant'])('go with their %s', async (deleted) => {
+    const { cluster, client, shard, left } = await begin()
+    await cluster.clock.advance(1_000)
+    const schedule = cluster.nodes.get('b')?.hosted.get(shard)?.schedule
+    await schedule?.cancelAll(() => false)
+    expect(await left()).toHaveLength(1)
+    await (deleted === 'queue' ? client.delete('full') : schedule?.cancelAll(() => true))
+    await cluster.clock.advance(1_000)
+    expect(await left()).toEqual([])
+  })
+
+  test('are not set aside until every broker would find them', async () => {
+    const { cluster, stored, left } = await begin({ qos: 0, hasBacklogs: false })
+    await cluster.clock.advance(3_000)
+    expect(await left()).toEqual([])
+    cluster.hasBacklogs = true
+    expect(await stored('roomy')).toEqual(TEXTS)
+  })
+})

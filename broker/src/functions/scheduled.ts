@@ -2,24 +2,20 @@
  * Messages that are published at a time: kept on a shard until then, by the block for delays. Published first and
  * forgotten after, so that an owner that dies in between publishes again; an exactly-once message has its token.
  */
-import type { NewRecord, StorageAdapter } from '@robust/storage-adapters'
+import type { NewRecord } from '@robust/storage-adapters'
 import { DeadlineTimer } from '../core/deadline-timer.ts'
-import type { Message } from '../core/message.ts'
-import type { Clock } from '../core/ports/clock.ts'
+import type { Message, SetAside } from '../core/message.ts'
 import { HEADER, withHeaders } from '../core/queues/headers.ts'
 import type { Delayed } from '../core/queues/queue-requests.ts'
 import { fromRecord, toRecord } from '../core/record.ts'
 import type { HostedSchedule, ScheduleRequest } from '../core/schedule.ts'
-import { requireCommitted, type ShardWriter } from '../core/shard-writer.ts'
+import { requireCommitted } from '../core/shard-writer.ts'
+import { type BacklogOptions, Backlogs } from './backlogs.ts'
 import { Delay } from './delay.ts'
 
-export interface ScheduledOptions {
-  readonly writer: ShardWriter
-  readonly storage: StorageAdapter
-  readonly clock: Clock
-  /** Settles when the message is with everyone who may have it. */
-  readonly publish: (message: Message) => Promise<void>
-  readonly onError: (error: Error) => void
+export interface ScheduledOptions extends BacklogOptions {
+  /** Settles when the message is with everyone who may have it, or set aside for them. */
+  readonly publish: (message: Message, setAside: SetAside) => Promise<void>
 }
 
 const PREFIX = 'scheduled/'
@@ -33,6 +29,7 @@ const ROUND_MS = 4
 export class Scheduled implements HostedSchedule {
   readonly #options: ScheduledOptions
   readonly #delay: Delay
+  readonly #backlogs: Backlogs
   readonly #alarm: DeadlineTimer
   #underWay = 0
   #roundAtMs = 0
@@ -42,14 +39,17 @@ export class Scheduled implements HostedSchedule {
     const { writer, storage, clock } = options
     this.#options = options
     this.#delay = new Delay({ prefix: PREFIX, writer, storage })
+    this.#backlogs = new Backlogs(options)
     this.#alarm = new DeadlineTimer(clock, () => this.#due())
   }
 
   async load(): Promise<void> {
     await this.#delay.load(0)
+    await this.#backlogs.load()
   }
 
   start(): void {
+    this.#backlogs.start()
     this.#due()
   }
 
@@ -79,6 +79,7 @@ export class Scheduled implements HostedSchedule {
       found += meant.length
       after = page.at(-1)?.handle
     }
+    this.#backlogs.cancelAll(isMeant)
     return found
   }
 
@@ -91,6 +92,7 @@ export class Scheduled implements HostedSchedule {
   stop(): void {
     this.#stopped = true
     this.#alarm.stop()
+    this.#backlogs.stop()
   }
 
   #arm(): void {
@@ -128,7 +130,7 @@ export class Scheduled implements HostedSchedule {
     const { clock, publish } = this.#options
     while (!this.#stopped) {
       try {
-        await publish(messageOf(record, clock.wallMs()))
+        await publish(messageOf(record, clock.wallMs()), this.#backlogs.setAside(handle))
         break
       } catch (error) {
         this.#failed(error)

@@ -96,6 +96,7 @@ export class CoreCluster {
   latencyMs: (from: string, to: string) => number = () => 0
   /** Whether that goes for requests to the owners of shards, too; else they are there at once. */
   delaysRequests = false
+  hasBacklogs = true
   readonly #arrivals = new Map<string, number>()
   /** Publishes without an answer: with their stream they are lost, and told so. */
   readonly #asked = new Set<AskedPeer>()
@@ -243,7 +244,9 @@ export class CoreCluster {
       writer,
       storage: this.storage,
       clock: this.clock,
-      publish: (message) => node.messaging.publishAndWait(message),
+      publish: (message, setAside) => node.messaging.publishAndWait(message, { setAside }),
+      offer: (message, queue) => node.messaging.offer(message, queue),
+      hasBacklogs: () => this.hasBacklogs,
       onError: (error) => node.errors.push(error),
     })
     const queues = node.queues.host({
