@@ -223,5 +223,6 @@ function banner(
     ],
     ['', `${known.command} broker start ${join}   (one more broker)`],
   ]
-  return `${lines.map(([title = '', text]) => `${title.padEnd(8)} ${text}`).join('\n')}\n`
+  const width = Math.max(...lines.map(([title = '']) => title.length))
+  return `${lines.map(([title = '', text]) => `${title.padEnd(width)}  ${text}`).join('\n')}\n`
 }
