@@ -25,3 +25,10 @@ export async function patiently<T>(
   }
   return undefined
 }
+
+/** A broker goes on with a message after the command has given up, so whoever sends it again may have it twice. */
+export function failSend(error: unknown): never {
+  if (!(error instanceof CliError) || !PASSING.includes(error.id)) throw error
+  const message = `${error.message}; what was sent may still be stored`
+  throw new CliError(error.id, { ...error.failure, message })
+}

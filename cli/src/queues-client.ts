@@ -6,6 +6,7 @@ import { askBroker } from './clients.ts'
 import { CliError } from './errors.ts'
 import { exitCodes } from './exit-codes.ts'
 import { currentTenant } from './operator.ts'
+import { failSend } from './patience.ts'
 
 /** Address to ask, and the queue. */
 export interface NamedQueue {
@@ -91,7 +92,7 @@ export async function sendToQueue(
   const request = { tenant: currentTenant(), name: queue.name, values, headers, token }
   const { sent } = await ask<admin.SendToQueueReply>(queue, (client, call, done) =>
     client.sendToQueue(request, call.metadata, call.options, done),
-  )
+  ).catch(failSend)
   return sent
 }
 

@@ -59,3 +59,14 @@ test.each([
   const client = impatient({ ...SILENT, publish }, async () => AWAY)
   expect(await endOf(client.publish(MESSAGE))).toBe(end)
 })
+
+test.each([AWAY, undefined])(
+  'a publish that is given up for %s may still be stored',
+  async (culprit) => {
+    const told = impatient(SILENT, async () => culprit)
+      .publish(MESSAGE)
+      .catch(String)
+    await vi.advanceTimersByTimeAsync(100_000)
+    expect(await told).toContain('may still be stored')
+  },
+)

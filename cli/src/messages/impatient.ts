@@ -4,6 +4,7 @@ import { storageFault } from '../clients.ts'
 import { brokersOf } from '../cluster/leader.ts'
 import { asCliError, CliError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
+import { failSend } from '../patience.ts'
 import type { MessageClient } from './client.ts'
 
 /** Names the part of the cluster that is away; undefined: none is. Never rejects. */
@@ -29,7 +30,8 @@ export function impatient(client: MessageClient, findCulprit: FindCulprit): Mess
     publish: (message) =>
       calls
         .watch(client.publish(message))
-        .catch(refusal(`a message to ${message.address} was not acknowledged`)),
+        .catch(refusal(`a message to ${message.address} was not acknowledged`))
+        .catch(failSend),
     subscribe: (filter, take) =>
       calls
         .watch(client.subscribe(filter, (message) => calls.isGivenUp || take(message)))
