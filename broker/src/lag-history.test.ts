@@ -6,7 +6,8 @@ import { VirtualClock } from './testing/virtual-clock.ts'
 test('LagHistory gives large groups a turn each, and keeps an hour', async () => {
   const clock = new VirtualClock()
   const history = new LagHistory(clock)
-  const offsets = Array.from({ length: 1_000 }, () => ({ offset: 3, endOffset: 5 }))
+  // Records that retention has removed are no lag.
+  const offsets = Array.from({ length: 1_000 }, () => ({ offset: 1, startOffset: 3, endOffset: 5 }))
   let groups = [{ name: 'a' }, { name: 'b' }]
   history.start({
     listGroups: async ({ after }) =>
