@@ -33,7 +33,7 @@ export interface AdminHttpOptions {
   readonly securityOf: SecurityOf
   readonly settings: BrokerSettings
   readonly log: HttpLog & { warn(fields: object, message: string): void }
-  readonly mesh: Pick<PeerMesh, 'allKnow' | 'unlinked'>
+  readonly mesh: Pick<PeerMesh, 'allKnow' | 'unlinked' | 'everyoneSpeaks'>
   readonly messaging: Messaging
   readonly mappings: MessageMappings
   readonly tracer: { of(protocol: string): Tracing }

@@ -1,6 +1,6 @@
 /** The console, composed: what its part of the HTTP interface is given of the broker and of the cluster. */
 import { Metadata } from '@grpc/grpc-js'
-import type { BrokerState, Overview, PlacementState } from '@robust/console'
+import type { BrokerState, LocalNode, Overview, PlacementState } from '@robust/console'
 import type { placement as placementApi } from '@robust/proto'
 import type { AdminHttpOptions } from './admin-http-options.ts'
 import { changeResources, deadline } from './cluster/change-resources.ts'
@@ -10,7 +10,7 @@ import { actionRecorder } from './cluster/record-action.ts'
 import { systemClock } from './cluster/system-clock.ts'
 import { BrokerError } from './core/errors.ts'
 import type { Message, Subscriber } from './core/message.ts'
-import type { MessageMappings } from './core/message-mappings.ts'
+import { NEUTRAL_SINCE, neutral } from './core/message-mappings.ts'
 import type { Messaging } from './core/messaging.ts'
 import { diskTroubles } from './http/disk-troubles.ts'
 import type { Look } from './http/overview-feed.ts'
@@ -29,6 +29,7 @@ const STATUS_MS = 800
 /** A broker whose heartbeats have stopped for so long does nothing for its clients. */
 const SILENT_MS = 2_000
 const PUBLISH_MS = 5_000
+const ABSENT = { state: 'absent', version: '', shards: 0, endpoints: [] } as const
 
 export function consolePortOf(parts: Parts): ConsolePort {
   const { config, nodeId, metadata, placement, messaging, mappings, log } = parts
@@ -61,7 +62,7 @@ export function consolePortOf(parts: Parts): ConsolePort {
     },
     packetBytesMax: () => parts.settings.get('limits.packet-bytes') ?? config.packetBytesMax,
     publish: (given) => {
-      const message = publishedOf(given, mappings)
+      const message = publishedOf(given, parts)
       tracing.active?.received(message, message.address)
       return inTime(messaging.publishAndWait(message, { refusable: true }))
     },
@@ -76,22 +77,15 @@ export function consolePortOf(parts: Parts): ConsolePort {
     },
     audit: actionRecorder(parts),
     ...overviewOf(parts),
-    local: config.supervisor === undefined ? undefined : localClusterAt(config.supervisor),
   }
 }
 
-function overviewOf(parts: Parts): Pick<ConsolePort, 'look' | 'events'> {
-  const { placement } = parts
-  let underWay: Promise<placementApi.StatusReply | undefined> | undefined
-  const status = (): Promise<placementApi.StatusReply | undefined> => {
-    underWay ??= placement
-      .status()
-      .catch(() => undefined)
-      .finally(() => {
-        underWay = undefined
-      })
-    return Promise.race([underWay, after(STATUS_MS)])
-  }
+function overviewOf(parts: Parts): Pick<ConsolePort, 'look' | 'events' | 'local'> {
+  const { placement, config } = parts
+  const local = config.supervisor === undefined ? undefined : localClusterAt(config.supervisor)
+  const askSupervisor = local && briefly(local.state)
+  let processes: readonly LocalNode[] = []
+  const status = briefly(() => placement.status())
   /** Events are entries of the Raft log, so there are no new ones while its index stands still. */
   let index: number | undefined
   let indexOfEvents: number | undefined
@@ -103,10 +97,12 @@ function overviewOf(parts: Parts): Pick<ConsolePort, 'look' | 'events'> {
     systemClock,
   )
   return {
+    local,
     look: async () => {
-      const now = await status()
+      const [now, supervised] = await Promise.all([status(), askSupervisor?.()])
+      processes = supervised?.nodes ?? processes
       index = now?.appliedIndex
-      return lookAt(parts, now, disks())
+      return lookAt(parts, now, { disks: disks(), processes })
     },
     events: async (sequence) => {
       const askedAt = index
@@ -120,6 +116,19 @@ function overviewOf(parts: Parts): Pick<ConsolePort, 'look' | 'events'> {
   }
 }
 
+/** Looks share a question that is under way. They get undefined when it fails or takes long. */
+function briefly<T>(ask: () => Promise<T>): () => Promise<T | undefined> {
+  let underWay: Promise<T | undefined> | undefined
+  return () => {
+    underWay ??= ask()
+      .catch(() => undefined)
+      .finally(() => {
+        underWay = undefined
+      })
+    return Promise.race([underWay, after(STATUS_MS)])
+  }
+}
+
 interface Looking extends Pick<Parts, 'summary'> {
   readonly metadata: Pick<MetadataCache, 'index' | 'shardCount' | 'shards'>
   readonly placement: { readonly heartbeatMs: number }
@@ -128,7 +137,7 @@ interface Looking extends Pick<Parts, 'summary'> {
 export function lookAt(
   { summary, metadata, placement }: Looking,
   status: placementApi.StatusReply | undefined,
-  disks: readonly string[],
+  { disks, processes }: { disks: readonly string[]; processes: readonly LocalNode[] },
 ): Look {
   const { clusterId, health, reasons, brokers } = summary()
   // Only the leader gets reports.
@@ -139,7 +148,14 @@ export function lookAt(
   const state = ({ node, ...rest }: ClusterSummary['brokers'][number]): BrokerState['state'] =>
     silent.has(node) ? 'silent' : rest.state
   const dropped = droppedShards(metadata, reports ?? [])
+  // The Placement Center forgets a broker that it removes, so only the supervisor misses it.
+  const absent = processes.filter(
+    ({ name, role }) => role === 'broker' && brokers.every(({ node }) => node !== name),
+  )
   const more = [
+    ...absent.map(({ name, state }) =>
+      state === 'running' ? `${name} runs, but is no member of the cluster` : `${name} is ${state}`,
+    ),
     ...(dropped.size > 0 ? [`${dropped.size} shards are not served by their owners`] : []),
     ...Array.from(silent, (node) => `${node} does not answer`),
     ...placementTroubles(status),
@@ -148,15 +164,16 @@ export function lookAt(
       .map(({ nodeId }) => `${nodeId} does not follow its leader`),
     ...disks,
   ]
+  const members = brokers.map((broker) => {
+    const { node, version, shards, endpoints } = broker
+    return { node, state: state(broker), version, shards, endpoints }
+  })
   const overview: Overview = {
     clusterId,
     health: health === 'healthy' && more.length > 0 ? 'degraded' : health,
     reasons: [...new Set([...reasons, ...more])],
     placement: status && placementState(status),
-    brokers: brokers.map((broker) => {
-      const { node, version, shards, endpoints } = broker
-      return { node, state: state(broker), version, shards, endpoints }
-    }),
+    brokers: [...members, ...absent.map(({ name }) => ({ ...ABSENT, node: name }))],
     shards: ownersOf(metadata, dropped),
   }
   return { overview, reports, silentMs, metadataIndex: metadata.index }
@@ -219,17 +236,17 @@ function groupsOf(others: ClusterAdministration): GroupPort {
   }
 }
 
-/** In the form that brokers of every version read. */
+/** The message is of no protocol, unless a broker is too old to read that form. */
 function publishedOf(
   { address, payload, qos, retain, headers }: PublishedMessage,
-  mappings: MessageMappings,
+  { mappings, mesh }: Parts,
 ): Message {
   return {
     address,
     payload,
     qos,
     retain,
-    ...mappings.inFormBefore(headers),
+    ...(mesh.everyoneSpeaks(NEUTRAL_SINCE) ? neutral(headers) : mappings.inFormBefore(headers)),
     timestampMs: Date.now(),
     expiresAtMs: 0,
     publisher: '',
@@ -253,7 +270,10 @@ function listenTo(
 /** Rejects with BrokerError UNAVAILABLE: the outcome is unknown. */
 async function inTime(work: Promise<void>): Promise<void> {
   const late = after(PUBLISH_MS).then(() => {
-    throw new BrokerError('UNAVAILABLE', 'the message has not been acknowledged in time')
+    throw new BrokerError(
+      'UNAVAILABLE',
+      'the message has not been acknowledged in time, but may still be stored',
+    )
   })
   await Promise.race([work, late])
 }

@@ -52,6 +52,7 @@ function Console() {
       <Side />
       <main id="content" tabIndex={-1}>
         <Lost />
+        <Critical />
         <Router>
           <Route path="/" component={OverviewPage} />
           <Route path="/messages" component={MessagesPage} />
@@ -148,6 +149,18 @@ function Themes() {
       <option value="light">Light</option>
       <option value="dark">Dark</option>
     </select>
+  )
+}
+
+/** Pages wait or fail while a part of the service is missing, and cannot tell why. Those that show the shards need no help. */
+function Critical() {
+  const { path } = useLocation()
+  const now = overview.value
+  if (now?.health !== 'critical' || path === '/' || path === '/break-it') return null
+  return (
+    <p class="lost" role="alert">
+      The cluster is critical: {now.reasons.join('; ')}.
+    </p>
   )
 }
 

@@ -33,8 +33,8 @@ export interface Endpoint {
 
 export interface BrokerState {
   readonly node: string
-  /** `silent`: its heartbeats have stopped, and it is about to be removed. */
-  readonly state: 'active' | 'draining' | 'silent'
+  /** `silent`: its heartbeats have stopped, and it is about to be removed. `absent`: it belongs to a cluster of this machine, and is no member now. */
+  readonly state: 'active' | 'draining' | 'silent' | 'absent'
   readonly version: string
   readonly shards: number
   readonly endpoints: readonly Endpoint[]

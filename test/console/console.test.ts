@@ -153,6 +153,7 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     const message = page.getByRole('button', { name: 'hello/console' })
     await message.click()
     await page.getByText('JSON', { exact: true }).waitFor()
+    expect(await page.getByText('Published by').count()).toBe(0)
     const command = page.getByText('mosquitto_pub')
     expect(await command.textContent()).toContain(`-t hello/console -m '{"a": [1, 2]}'`)
     expect(troubles).toEqual([])
@@ -180,6 +181,18 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     await page.getByRole('button', { name: 'Change it' }).waitFor()
     await time.fill('2020-01-01T10:00')
     await page.getByRole('button', { name: 'Change it' }).waitFor({ state: 'detached' })
+  })
+
+  test('a page other than the overview names storage that does not answer', async () => {
+    const { page } = await open('/')
+    const reasons = ['storage does not answer this broker']
+    const overview = { health: 'critical', reasons, brokers: [], shards: [] }
+    const body = `event: overview\ndata: ${JSON.stringify(overview)}\n\n`
+    await page.route('**/api/v1/stream*', (route) =>
+      route.fulfill({ contentType: 'text/event-stream', body }),
+    )
+    await page.goto('/groups')
+    await page.getByText('storage does not answer this broker').waitFor()
   })
 
   test('pages ask nothing at rest, and show a client, a subscription and a fault from elsewhere', async () => {
@@ -266,6 +279,8 @@ describe.skipIf(executablePath === undefined)('the console', () => {
     clearInterval(traffic)
     await page.getByText(/broker-2 stopped answering; its \d+ shards had no owner for/).waitFor()
     await page.screenshot({ path: join(SHOWN, 'killed.png') })
+    await overview.getByText('broker-2 is stopped').waitFor()
+    await overview.getByRole('row', { name: 'broker-2 absent' }).waitFor()
     await page.getByRole('button', { name: 'start broker-2' }).click()
     await page.getByText(/broker-2 is back/).waitFor()
     await page.getByRole('button', { name: 'End the load' }).click()

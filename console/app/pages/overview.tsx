@@ -83,7 +83,7 @@ function Total({ title, value, unit = '' }: { title: string; value: string; unit
   )
 }
 
-const STATES = { active: 'good', draining: 'warn', silent: 'bad' } as const
+const STATES = { active: 'good', draining: 'warn', silent: 'bad', absent: 'bad' } as const
 
 function Brokers({ brokers }: { readonly brokers: readonly BrokerState[] }) {
   const loads = samples.value.at(-1)?.brokers ?? {}
