@@ -82,7 +82,9 @@ describe.skipIf(obstacle !== undefined)('three machines', () => {
       run(machine, other, { NUMBER: String(at + 2), TOKEN_1, TOKEN_2 })
     }
     await vi.waitFor(async () => {
-      const names = (await status()).nodes.map(({ name }) => name)
+      const names = (await status()).nodes.flatMap(({ name, role }) =>
+        role === 'broker' ? name : [],
+      )
       expect(names.toSorted()).toEqual(['broker-1', 'broker-2', 'broker-3'])
     }, SOON)
   }, 2 * START_MS)

@@ -144,13 +144,25 @@ describe('viewCluster', () => {
 
   test('a dead member of a Placement Center that runs elsewhere is named', () => {
     const members = center.map((address, at) =>
-      placement.PlacementMember.fromPartial({ nodeId: `placement-${at + 1}`, address }),
+      placement.PlacementMember.fromPartial({
+        nodeId: `placement-${at + 1}`,
+        address,
+        healthy: at < 2,
+      }),
     )
     const placed = new Map([0, 1].map((at) => [center[at]!, status(at, { members })]))
+    const unknown = new Set(center.slice(2))
     const elsewhere = { ...state, nodes: [], externalPlacement: center }
-    expect(viewCluster(answers({ state: elsewhere, placement: placed }))).toMatchObject({
+    expect(viewCluster(answers({ state: elsewhere, placement: placed, unknown }))).toMatchObject({
       health: 'degraded',
-      reasons: ['placement-3 does not answer'],
+      reasons: ['placement-3 is unreachable'],
+      nodes: [
+        { name: 'placement-1', state: 'running', placementRole: 'leader' },
+        { name: 'placement-2', state: 'running', placementRole: 'follower' },
+        { name: 'placement-3', state: 'unreachable', placementRole: null },
+        { name: 'broker-1' },
+        { name: 'broker-2' },
+      ],
     })
   })
 

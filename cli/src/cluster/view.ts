@@ -120,6 +120,7 @@ export function viewCluster(answers: Answers): ClusterView {
   const { state } = answers
   const best = newest([...answers.placement.values()])
   const nodes = [
+    ...membersElsewhere(answers, best),
     ...state.nodes.map((node) => viewNode(answers, best, node)),
     ...strangers(answers, best),
   ]
@@ -137,7 +138,7 @@ export function viewCluster(answers: Answers): ClusterView {
     nodes,
   }
   const health = assess(view, [
-    ...memberTroubles(answers, best),
+    ...memberTroubles(answers),
     ...linkTroubles(answers),
     ...(answers.lives ?? []),
   ])
@@ -157,7 +158,8 @@ export function assess(
   troubles: readonly string[] = [],
 ): { health: Health; reasons: readonly string[] } {
   const { placement: center, storage, shards, nodes } = view
-  if (nodes.length > 0 && nodes.every(({ state }) => state === 'stopped')) {
+  const own = nodes.filter(({ role, managed }) => managed || role !== 'placement')
+  if (own.length > 0 && own.every(({ state }) => state === 'stopped')) {
     return { health: 'stopped', reasons: ['none of its processes runs'] }
   }
   const critical: string[] = []
@@ -217,16 +219,34 @@ function linkTroubles({ brokers }: Answers): string[] {
   return Array.from(new Set(pairs), (pair) => `${pair} have no link to each other`)
 }
 
-/** Members of a Placement Center that runs elsewhere are not among the nodes, so their silence is told here. */
-function memberTroubles(answers: Answers, best: placement.StatusReply | undefined): string[] {
-  const replies = [...answers.placement.values()]
-  const members = answers.state.externalPlacement.length > 0 ? (best?.members ?? []) : []
-  return [
-    ...members
-      .filter(({ nodeId }) => !replies.some((reply) => reply.nodeId === nodeId))
-      .map(({ nodeId }) => `${nodeId} does not answer`),
-    ...replies.flatMap(({ nodeId, trouble }) => (trouble === '' ? [] : [`${nodeId} ${trouble}`])),
-  ]
+function memberTroubles(answers: Answers): string[] {
+  return [...answers.placement.values()].flatMap(({ nodeId, trouble }) =>
+    trouble === '' ? [] : [`${nodeId} ${trouble}`],
+  )
+}
+
+/** The state file does not have the members of a Placement Center that runs elsewhere. */
+function membersElsewhere(answers: Answers, best: placement.StatusReply | undefined): NodeView[] {
+  if (answers.state.externalPlacement.length === 0) return []
+  return (best?.members ?? []).map(({ nodeId, address, healthy }) => {
+    // A machine that is off refuses no connection, but the leader misses it.
+    const silent = healthy === false ? 'unreachable' : silence(answers, address)
+    const reply = [...answers.placement.values()].find((one) => one.nodeId === nodeId)
+    const at = address.lastIndexOf(':')
+    return {
+      name: nodeId,
+      role: 'placement',
+      managed: false,
+      pid: null,
+      endpoints: [
+        { protocol: 'grpc', host: address.slice(0, at), port: Number(address.slice(at + 1)) },
+      ],
+      ...nothingOfBrokers,
+      state: reply === undefined ? silent : 'running',
+      placementRole: reply?.role ?? null,
+      memoryBytes: reply?.memoryBytes ?? null,
+    }
+  })
 }
 
 function because(reason: string | null): string {

@@ -151,11 +151,12 @@ function formatHead(view: ClusterView, paint: Paint): string {
 }
 
 function formatNodes(nodes: readonly NodeView[], paint: Paint, isWide: boolean): string {
+  const hasPids = nodes.some(({ managed }) => managed)
   const columns = [
     { title: 'NODE' },
     { title: 'ROLE' },
     { title: 'STATE' },
-    { title: 'PID', right: true },
+    ...(hasPids ? [{ title: 'PID', right: true }] : []),
     { title: 'RSS', right: true },
     ...(isWide ? [{ title: 'ENDPOINTS' }] : []),
   ]
@@ -163,7 +164,7 @@ function formatNodes(nodes: readonly NodeView[], paint: Paint, isWide: boolean):
     node.name,
     node.placementRole === null ? node.role : `${node.role} ${node.placementRole}`,
     paintState(node.state, paint),
-    node.managed ? String(node.pid ?? '-') : 'by hand',
+    ...(hasPids ? [node.managed ? String(node.pid ?? '-') : 'by hand'] : []),
     node.memoryBytes === null ? '-' : sizeOf(node.memoryBytes),
     node.endpoints.map(({ protocol, host, port }) => `${protocol} ${host}:${port}`).join('  '),
   ])
