@@ -7,7 +7,7 @@ import { withPlacement } from './config-commands.ts'
 
 type Options = ListOptions & { readonly output?: 'table' | 'json' }
 
-const NAME = 'the group.id of its consumers'
+const NAME = 'the group.id of its consumers, or rocketmq:NAME'
 
 export function addGroupCommands(program: Command, wiring: Wiring): void {
   const group = program.command('group').description('groups of consumers, and how far they are')

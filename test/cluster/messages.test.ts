@@ -67,18 +67,35 @@ test.each([
     .toEqual(expect.arrayContaining([expect.stringMatching(/^try/)]))
 })
 
-test.each(['mqtt', 'kafka'])('bench --as %s receives what it has published', async (as) => {
-  const groups = async () => (await cluster.robust('group', 'list')).stdout.match(/^robust-\S+/gm)
-  const before = await groups()
-  const ran = await cluster.robust('bench', '--as', as, '--seconds', '1', '-o', 'json')
-  expect(ran.code, ran.stderr).toBe(0)
-  const { sent, received, latencyMs } = JSON.parse(ran.stdout)
-  expect(sent).toBeGreaterThan(10)
-  expect(received).toBe(sent)
-  expect(latencyMs.p50).toBeGreaterThan(0)
-  expect((await cluster.robust('topic', 'list')).stdout).not.toContain('robust-bench')
-  expect(await groups()).toEqual(before)
+test('a group of RocketMQ is moved, shown with its lag and deleted beside its namesake of Kafka', async () => {
+  const group = async (...args: string[]) =>
+    JSON.parse((await cluster.robust('group', ...args, '-o', 'json')).stdout)
+  await cluster.robust('pub', 'lagging', 'x', '--as', 'rocketmq', '--count', '3')
+  await group('seek', 'twin', '--topic', 'lagging', '--to', 'latest')
+  await group('seek', 'rocketmq:twin', '--topic', 'lagging', '--to', '1')
+  expect(await group('describe', 'rocketmq:twin')).toMatchObject({
+    type: 'rocketmq',
+    offsets: [{ lag: 2 }],
+  })
+  await group('delete', 'twin')
+  expect((await group('list', '--filter', 'twin')).items).toMatchObject([{ name: 'rocketmq:twin' }])
 })
+
+test.each(['mqtt', 'kafka', 'rocketmq'])(
+  'bench --as %s receives what it has published',
+  async (as) => {
+    const groups = async () => (await cluster.robust('group', 'list')).stdout.match(/robust-\S+/g)
+    const before = await groups()
+    const ran = await cluster.robust('bench', '--as', as, '--seconds', '1', '-o', 'json')
+    expect(ran.code, ran.stderr).toBe(0)
+    const { sent, received, latencyMs } = JSON.parse(ran.stdout)
+    expect(sent).toBeGreaterThan(10)
+    expect(received).toBe(sent)
+    expect(latencyMs.p50).toBeGreaterThan(0)
+    expect((await cluster.robust('topic', 'list')).stdout).not.toContain('robust-bench')
+    expect(before ?? []).toEqual(expect.arrayContaining((await groups()) ?? []))
+  },
+)
 
 test('pub and sub name the protocol that nobody lets them in by', async () => {
   const ran = await cluster.robust('pub', 'a', 'b', '--as', 'smtp')
@@ -107,6 +124,9 @@ test('a context of a cluster of this machine needs no certificates to be named',
   const added = await cluster.robust('context', 'add', 'same', `localhost:${1228 + cluster.offset}`)
   expect(added).toMatchObject({ code: 0 })
   expect(await cluster.robust('topic', 'list', '--name', 'same')).toMatchObject({ code: 0 })
+  const { stdout } = await cluster.robust('cluster', 'status', '--name', 'same')
+  expect(stdout).toMatch(/placement-\d +placement leader +running/)
+  expect(stdout).not.toMatch(/PID|by hand/)
 })
 
 test.each([

@@ -31,13 +31,17 @@ export function createGroupCalls({
   topics,
   administration,
 }: GroupCallsOptions): Pick<admin.BrokerAdminServer, GroupCall> {
+  const groupsFor = (name: string): GroupAdministration | undefined => {
+    const all = administration.groups()
+    return all.find((one) => one.claims?.(name)) ?? all.find((one) => one.claims === undefined)
+  }
   return {
     listGroups: listing(administration, async (page) => ({
       nodeId,
       groups: [...(await administration.listGroups(page))],
     })),
     describeGroup: answering(async ({ name }: admin.NamedGroup) => {
-      const found = await first(administration.groups(), (groups) => groups.describe(name))
+      const found = await groupsFor(name)?.describe(name)
       if (found === undefined) return { coordinates: false }
       return found === null
         ? { coordinates: true }
@@ -47,34 +51,22 @@ export function createGroupCalls({
           }
     }),
     seekGroup: answering(async ({ name, offsets }: admin.SeekGroupRequest, _signal, actor) => {
-      const existed = await first(administration.groups(), (groups) => groups.seek(name, offsets))
+      const existed = await groupsFor(name)?.seek(name, offsets)
       if (existed !== undefined)
         await audit(actor, 'seek', `group ${name} ${JSON.stringify(offsets)}`)
       return { coordinates: existed !== undefined, existed: existed === true }
     }),
     deleteGroup: answering(async ({ name }: admin.NamedGroup, _signal, actor) => {
-      const existed = await first(administration.groups(), (groups) => groups.delete(name))
+      const existed = await groupsFor(name)?.delete(name)
       if (existed === true) await audit(actor, 'delete', `group ${name}`)
       return { coordinates: existed !== undefined, existed: existed === true }
     }),
     findOffset: answering(async ({ topic, partition, timeMs }: admin.FindOffsetRequest) => {
-      const offset = await first(administration.groups(), (groups) =>
-        groups.offsetForTime({ topic, partition }, timeMs),
-      )
+      const finder = administration.groups().find((one) => one.offsetForTime !== undefined)
+      const offset = await finder?.offsetForTime?.({ topic, partition }, timeMs)
       return { owns: offset !== undefined, ...(typeof offset === 'number' && { offset }) }
     }),
   }
-}
-
-async function first<T>(
-  all: readonly GroupAdministration[],
-  ask: (groups: GroupAdministration) => Promise<T | undefined>,
-): Promise<T | undefined> {
-  for (const groups of all) {
-    const answer = await ask(groups)
-    if (answer !== undefined) return answer
-  }
-  return undefined
 }
 
 /** With the ends of every partition that is read or committed, as storage has them. */

@@ -8,6 +8,7 @@ import { addressesOf, type TargetOptions } from '../cluster/target.ts'
 import type { Context } from '../context.ts'
 import { CliError, usageError } from '../errors.ts'
 import { exitCodes } from '../exit-codes.ts'
+import { deleteGroup } from '../groups-client.ts'
 import type { ClientOptions, Connect, Incoming, MessageClient, Server } from '../messages/client.ts'
 import { culpritIn, impatient, reasonOf } from '../messages/impatient.ts'
 import { patiently } from '../patience.ts'
@@ -164,7 +165,9 @@ async function open(
   const placement = addressesOf(context, options)
   const servers = await serversOf(placement, as)
   const start: Connect = await CLIENTS[as]()
-  const client = await start({ servers, ...more }).catch((cause: unknown) => {
+  const removeGroup = (name: string) =>
+    deleteGroup({ addresses: placement, name }).catch(() => undefined)
+  const client = await start({ servers, removeGroup, ...more }).catch((cause: unknown) => {
     const where = servers.map(({ host, port }) => `${host}:${port}`).join(', ')
     throw new CliError('UNREACHABLE', {
       message: `no broker lets this client in by ${as} at ${where}`,

@@ -21,6 +21,8 @@ export interface ClientOptions {
   readonly onLost: (cause: unknown) => void
   /** Says how many more messages are wanted, for protocols that take them from others. Absent: all. */
   readonly wanted?: () => number
+  /** Deletes a group as an operator, for protocols whose clients cannot. It never rejects. */
+  readonly removeGroup?: (name: string) => Promise<void>
 }
 
 export interface Outgoing {

@@ -36,6 +36,7 @@ export async function connectRocketMq(options: ClientOptions): Promise<MessageCl
   const clientId = `robust-${randomUUID()}`
   const polls = new Set<{ cancel(): void }>()
   let isClosed = false
+  let isListening = false
   const metadata = () => signed(clientId, options.credentials)
   const ask = async <Asked, Told extends { readonly status?: Status | undefined }>(
     call: Unary<Asked, Told>,
@@ -98,12 +99,18 @@ export async function connectRocketMq(options: ClientOptions): Promise<MessageCl
     },
     subscribe: async (name, take) => {
       await find(name)
-      receive(name, take).catch(options.onLost)
+      isListening = true
+      receive(name, take).catch((cause: unknown) => {
+        isListening = false
+        options.onLost(cause)
+      })
     },
     close: async () => {
       isClosed = true
       for (const poll of polls) poll.cancel()
       client.close()
+      // Each run would leave a group for ever. A client that has lost its broker must not wait for this.
+      if (isListening) await options.removeGroup?.(`rocketmq:${clientId}`)
     },
   }
 }

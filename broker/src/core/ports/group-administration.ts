@@ -45,6 +45,8 @@ export interface SoughtOffset {
 
 /** Undefined as an answer: the group is coordinated elsewhere. All reject with BrokerError UNAVAILABLE. */
 export interface GroupAdministration {
+  /** Protocols may have groups of the same name, so all but one mark theirs. That one lacks this, and gets all other names. */
+  claims?(name: string): boolean
   /** Lists the groups that are coordinated here. */
   list(): Promise<readonly ListedGroup[]>
   /** Null: there is none of that name. */
@@ -53,8 +55,8 @@ export interface GroupAdministration {
   seek(name: string, offsets: readonly SoughtOffset[]): Promise<boolean | undefined>
   /** False: there was none. Rejects with REFUSED when it has members. */
   delete(name: string): Promise<boolean | undefined>
-  /** The offset of the first record of that time or later; null: all are earlier. */
-  offsetForTime(
+  /** The offset of the first record of that time or later; null: all are earlier. One protocol answers for all. */
+  offsetForTime?(
     place: Omit<SoughtOffset, 'offset'>,
     timeMs: number,
   ): Promise<number | null | undefined>

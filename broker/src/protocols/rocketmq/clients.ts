@@ -100,7 +100,6 @@ const ANSWER_MS = 10_000
 /** Longest time that a client keeps a message without a word about it, as other brokers have it. */
 const KEPT_MS_MAX = 3 * 3_600_000
 const NOBODY: readonly string[] = []
-const NOBODY_HERE: readonly Client[] = []
 
 export class ClientTable {
   readonly #options: ClientTableOptions
@@ -116,6 +115,8 @@ export class ClientTable {
   /** These brokers have told of all their clients. */
   readonly #heard = new Set<string>()
   readonly #madeMs: number
+  /** This grows whenever a client of this broker comes, goes or changes its groups. */
+  changes = 0
   #toldMs = 0
   #isStopped = false
 
@@ -174,8 +175,7 @@ export class ClientTable {
 
   /** Ids of the members of a group, in order. */
   members(group: string): readonly string[] {
-    const members = this.#groups.get(group)
-    return members === undefined ? NOBODY : [...members.keys()].sort()
+    return [...(this.#groups.get(group)?.keys() ?? NOBODY)].sort()
   }
 
   /** The members of a group, those that pop included; one that is connected to several brokers comes once for each. */
@@ -353,10 +353,9 @@ export class ClientTable {
 
   /** Members of the cluster have changed: the clients of a broker that is gone are those of others, or nobody's. */
   membersChanged(): void {
+    const { self, isMember } = this.#options
     for (const node of [...this.#byNode.keys()]) {
-      if (node !== this.#options.self && !this.#options.isMember(node)) {
-        this.#replace(node, NOBODY_HERE, NOBODY)
-      }
+      if (node !== self && !isMember(node)) this.#replace(node, [], NOBODY)
     }
   }
 
@@ -385,6 +384,7 @@ export class ClientTable {
 
   #changeHere(clients: readonly Client[], gone: readonly string[]): void {
     const { self: node, links } = this.#options
+    this.changes++
     this.#change(node, clients, gone)
     links.send({ node, kind: 'changed', clients, gone })
   }
@@ -392,7 +392,7 @@ export class ClientTable {
   #hear({ node, kind, clients, gone, check, push, lite }: ClientNews): void {
     if (lite !== undefined) this.lite.apply(lite)
     if (kind === 'ask') {
-      this.#replace(node, NOBODY_HERE, NOBODY)
+      this.#replace(node, [], NOBODY)
       this.#tellAll()
     }
     if (kind === 'rebalance') for (const group of gone) this.#tell(group)

@@ -1,6 +1,7 @@
 /** RocketMQ: its listeners and its connections. Every broker is name server and broker in one. */
 
 import type { Socket } from 'node:net'
+import type { GroupAdministration } from '../../core/ports/group-administration.ts'
 import type { Resources } from '../../core/ports/resources.ts'
 import { Latencies } from '../../core/ports/telemetry.ts'
 import { DEFAULT_TENANT } from '../../core/tenants.ts'
@@ -24,6 +25,7 @@ import type {
   ProtocolServer,
 } from '../shared/protocol-server.ts'
 import { RateLimitedLog } from '../shared/rate-limited-log.ts'
+import { administrationOf } from './admin/administration.ts'
 import type { Services } from './call.ts'
 import { RocketMqConnection } from './connection.ts'
 import { messagingService } from './grpc/service.ts'
@@ -62,6 +64,7 @@ export class RocketMqServer implements ProtocolServer {
   readonly departures = new Departures()
   readonly protocol = 'rocketmq'
   readonly latencies: ProtocolLatencies = { publish: new Latencies(), delivery: new Latencies() }
+  readonly groups: GroupAdministration
   readonly #options: RocketMqServerOptions
   readonly #tenants: PerTenant<Services>
   readonly #counts = noCounts()
@@ -92,6 +95,7 @@ export class RocketMqServer implements ProtocolServer {
         halves.stop()
       },
     })
+    this.groups = administrationOf(this.#tenants)
     const attempts = new FailedAttempts(clock)
     this.#doors = { ...options, attempts, log: new RateLimitedLog(options.log, clock) }
     authenticator.onRevoked((user) => {
@@ -115,6 +119,10 @@ export class RocketMqServer implements ProtocolServer {
 
   get connections(): number {
     return this.#connections.size - this.#refused.size + this.#streams.size - this.#late.size
+  }
+
+  get memberChanges(): number {
+    return this.#tenants.all().reduce((sum, { clients }) => sum + clients.changes, 0)
   }
 
   get #isDrained(): boolean {

@@ -91,7 +91,7 @@ test('a time leads to the first record that is not older', async () => {
   const served = await bench.services.topics.serve(bench.services.topics.get('orders') as never, 0)
   for (const timestamp of [1_000, 2_000])
     await served?.appendBatches(batchOf(['a=1'], { timestamp }))
-  const at = (timeMs: number) => groups.offsetForTime({ topic: 'orders', partition: 0 }, timeMs)
+  const at = (timeMs: number) => groups.offsetForTime?.({ topic: 'orders', partition: 0 }, timeMs)
   expect(await at(1_500)).toBe(1)
   expect(await at(3_000)).toBeNull()
 })
@@ -100,7 +100,7 @@ test('what is coordinated elsewhere is not answered', async () => {
   bench.owner = 'b2'
   expect(await groups.describe('g')).toBeUndefined()
   expect(await groups.delete('g')).toBeUndefined()
-  expect(await groups.offsetForTime({ topic: 'orders', partition: 0 }, 0)).toBeUndefined()
+  expect(await groups.offsetForTime?.({ topic: 'orders', partition: 0 }, 0)).toBeUndefined()
 })
 
 test('a member that comes or goes is counted, so that pages need not ask', async () => {

@@ -38,8 +38,8 @@ export function administrationOfAll(
     },
     seek: (name, offsets) => at(name).seek(unqualified(name), offsets),
     delete: (name) => at(name).delete(unqualified(name)),
-    offsetForTime: ({ topic, partition }, timeMs) =>
-      at(topic).offsetForTime({ topic: unqualified(topic), partition }, timeMs),
+    offsetForTime: async ({ topic, partition }, timeMs) =>
+      at(topic).offsetForTime?.({ topic: unqualified(topic), partition }, timeMs),
   }
 }
 

@@ -7,6 +7,7 @@ import type { Fields } from '../codec/remoting-command.ts'
 import { joinProperties, readStored } from '../codec/stored-message.ts'
 import { REQUEST, RESPONSE } from '../packets.ts'
 import { PERIOD } from '../traffic.ts'
+import { administrationOf } from './administration.ts'
 
 let bench: RocketMqBench
 let client: RocketMqClient
@@ -451,4 +452,39 @@ test('the upper boundary of a time is its last message', async () => {
       })
     ).fields['offset']
   expect([await upTo(0), await upTo(atMs), await upTo(atMs + 9_000)]).toEqual(['0', '1', '2'])
+})
+
+describe('a group as operators see it', () => {
+  const name = 'rocketmq:g'
+  const groups = administrationOf({ get: () => bench.services, all: () => [bench.services] })
+  const toFirst = [{ topic: 'orders', partition: 0, offset: 0 }]
+
+  async function committed<T>(work: Promise<T>): Promise<T> {
+    for (let i = 0; i < 8; i++) await bench.logs.commit()
+    return work
+  }
+
+  test('has members and offsets, and is neither moved nor deleted under its members', async () => {
+    expect(await groups.describe(name)).toBeNull()
+    await join('c')
+    expect(bench.services.clients.changes).toBe(1)
+    expect(await groups.list()).toEqual([{ name, type: 'rocketmq', state: 'Stable', members: 1 }])
+    await send(3)
+    await commit(2)
+    expect((await groups.describe(name))?.offsets).toMatchObject([{ offset: 2 }, { offset: -1 }])
+    await expect(groups.seek(name, toFirst)).rejects.toThrow('has members')
+    await expect(groups.delete(name)).rejects.toThrow('has members')
+  })
+
+  test('pops again from where it is moved to, and is gone when it is deleted', async () => {
+    const fields = { ...QUEUE, invisibleTime: '10000', maxMsgNums: '9' }
+    const pop = async () => readStored((await ask(REQUEST.popMessage, fields)).body).length
+    await send(2)
+    expect([await pop(), await pop()]).toEqual([2, 0])
+    expect(await groups.list()).toMatchObject([{ name, state: 'Empty' }])
+    expect(await committed(groups.seek(name, toFirst))).toBe(true)
+    expect(await pop()).toBe(2)
+    expect(await committed(groups.delete(name))).toBe(true)
+    expect(await groups.list()).toEqual([])
+  })
 })

@@ -95,15 +95,13 @@ export async function deleteGroup(call: Call): Promise<Answer> {
   if (call.command.fields['cleanOffset'] === 'false') return DONE
   const reset = await joinReset(call, { group, wish: 'delete' })
   if (reset.isDone) return DONE
-  // The offsets go last: they name the topics, also for a second try.
-  await unshare(services, group)
-  await services.calls.ask(shardOfGroup(services, group), ['forget', { group }])
+  await forgetProgress(services, group)
   await reset.note()
   return DONE
 }
 
 /** A group that pops keeps its position and its leases with each queue. */
-async function unshare(services: Services, group: string): Promise<void> {
+export async function forgetProgress(services: Services, group: string): Promise<void> {
   const { calls, topics } = services
   const { offsets } = await calls.ask(shardOfGroup(services, group), ['offsets', { group }])
   const read = new Set(offsets.flatMap(({ topic }) => topics.byId(topic) ?? []))
@@ -116,6 +114,8 @@ async function unshare(services: Services, group: string): Promise<void> {
   for (const topic of read) {
     await Promise.all(Array.from({ length: topic.partitions }, (_, at) => ofQueue(topic, at)))
   }
+  // The offsets go last: they name the topics, also for a second try.
+  await calls.ask(shardOfGroup(services, group), ['forget', { group }])
 }
 
 function configOf({ name, isOrdered, retriesMax, retryPolicy, isEnabled }: GroupSettings) {

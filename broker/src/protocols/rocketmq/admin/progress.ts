@@ -23,19 +23,22 @@ import { allGroups } from './groups.ts'
 import { joinReset } from './resets.ts'
 import { encodeByQueue, queueOf, tableByQueue } from './tables.ts'
 
-interface Group {
+export interface Group {
   readonly group: string
   readonly offsets: readonly CommittedOffset[]
 }
 
-async function groupOf(services: Services, group: string): Promise<Group> {
+export async function groupOf(services: Services, group: string): Promise<Group> {
   const asked = ['offsets', { group }] as const
   const { offsets } = await services.calls.ask(shardOfGroup(services, group), asked)
   return { group, offsets }
 }
 
 /** Topics that the group reads now, or has read. */
-function topicsOf({ clients, topics }: Services, { group, offsets }: Group): readonly Topic[] {
+export function topicsOf(
+  { clients, topics }: Services,
+  { group, offsets }: Group,
+): readonly Topic[] {
   const subscribed = clients
     .consumersOf(group)
     .flatMap(({ consumer }) => consumer.subscriptionDataSet ?? [])
@@ -51,7 +54,7 @@ export async function topicsOfGroup(call: Call): Promise<Answer> {
   return jsonAnswer({ topicList: topics.map(({ name }) => name) })
 }
 
-function placesOf(topic: Topic): readonly Place[] {
+export function placesOf(topic: Topic): readonly Place[] {
   return Array.from({ length: topic.partitions }, (_, partition) => ({ topic, partition }))
 }
 
@@ -177,7 +180,7 @@ export async function cloneOffsets(call: Call): Promise<Answer> {
   return {}
 }
 
-async function seek(
+export async function seek(
   services: Services,
   group: string,
   places: readonly (Place & { readonly offset: number })[],
