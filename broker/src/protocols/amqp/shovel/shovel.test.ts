@@ -2,7 +2,7 @@
 import { afterEach, expect, test, vi } from 'vitest'
 import { frameOf } from '../../../testing/amqp-fixtures.ts'
 import { settle, VirtualClock } from '../../../testing/virtual-clock.ts'
-import { long } from '../codec/field-table.ts'
+import { long, text } from '../codec/field-table.ts'
 import { FrameReader, type TakeFrame } from '../codec/frame-reader.ts'
 import { decodeMethod, encodeMethod } from '../codec/methods.ts'
 import { changeHeaders } from '../codec/properties.ts'
@@ -256,6 +256,13 @@ test.each([
     expect(asked()).toEqual([long(offset)])
   },
 )
+
+test("Shovel asks for no offset that is a publisher's text", async () => {
+  const { links, close, asked } = await reconnected([])
+  links[3]?.deliver(1, changeHeaders(Buffer.alloc(2), { 'x-stream-offset': text('mine') }))
+  await close(links[3], 'INTERNAL_ERROR')
+  expect(asked()).toEqual([undefined])
+})
 
 test('Shovel gives up an offset that a queue refuses, whose messages were in a stream once', async () => {
   const { links, close, asked } = await reconnected([])

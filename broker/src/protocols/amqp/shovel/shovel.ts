@@ -176,7 +176,9 @@ class Run {
     const [first] = this.#unconfirmed.values()
     const properties = first?.properties ?? this.#lastProperties
     if (properties === undefined) return this.#offset
-    return decodeProperties(properties, FLAG.headers).headers?.get(STREAM_OFFSET)
+    const offset = decodeProperties(properties, FLAG.headers).headers?.get(STREAM_OFFSET)
+    // In other queues a publisher chooses the header, which may be too large for the frame of a request.
+    return offset?.type === 'l' ? offset : undefined
   }
 
   end(reason: string): void {
