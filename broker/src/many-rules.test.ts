@@ -34,3 +34,21 @@ test.each<[string, (at: number) => object]>([
     expect(look).toHaveBeenCalledTimes(kind === 'topic-permission' ? 0 : 1)
   },
 )
+
+test.each([
+  ['permission', { user: 'u', action: 'publish', pattern: '#' }],
+  ['ban', { kind: 'user', who: 'u' }],
+  ['tenant-export', { filter: 'a', to: 'shop' }],
+])('a broker reports an error in its look at a new %s, and lives on', async (kind, value) => {
+  const failed = vi.fn()
+  const resources = new ResourceCache(failed)
+  const look = () => {
+    throw new Error('unreadable')
+  }
+  new Authenticator({ resources, anonymous: () => 'never' }).onRules(look)
+  new Bans(resources, () => 0).onChange(look)
+  followExports(resources, look)
+  const name = { kind, tenant: 'default', name: 'n' }
+  resources.apply([{ ...name, created: 1, version: 1, value: JSON.stringify(value) }], [])
+  await expect.poll(() => failed.mock.calls).toMatchObject([[name, { message: 'unreadable' }]])
+})

@@ -83,12 +83,17 @@ export class ResourceCache implements Resources {
   #tell(name: ResourceName, now: KnownResource | undefined): void {
     for (const listener of this.#listeners.get(name.kind) ?? []) {
       try {
-        listener(name, now)
+        const later = listener(name, now)
+        if (later instanceof Promise) later.catch((error) => this.#failed(name, error))
       } catch (error) {
-        // Every broker gets the same resource, and again at each start, so an error would end them all for good.
-        if (this.#onFailed === undefined) throw error
-        this.#onFailed(name, error)
+        this.#failed(name, error)
       }
     }
+  }
+
+  /** Every broker gets the same resource, and again at each start, so an error would end them all for good. */
+  #failed(name: ResourceName, error: unknown): void {
+    if (this.#onFailed === undefined) throw error
+    this.#onFailed(name, error)
   }
 }

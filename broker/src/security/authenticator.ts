@@ -131,7 +131,7 @@ export class Authenticator {
         this.#rules.set(name, now)
         // Clients that came in while there were no users are not asked about them.
         if (this.isOpen && wasBound !== this.#bindsAnonymous) this.#revoke(ANONYMOUS, !wasBound)
-        tell()
+        return tell()
       })
     }
   }

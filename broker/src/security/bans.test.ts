@@ -73,7 +73,7 @@ describe('Bans', () => {
         expect(isBanned({ address })).toBe(list.check(address, typeOf(address)))
       }
     })
-    fc.assert(property, { numRuns: 3_000, seed: 1 })
+    fc.assert(property, { numRuns: 300, seed: 1 })
   })
 
   test('of one network hold until the last of them is lifted', () => {

@@ -38,7 +38,7 @@ export class Bans {
     })
     resources.observe(KIND, (name, now) => {
       this.#bans.set(name, now && this.#entryOf(now))
-      if (now !== undefined) tell()
+      return now && tell()
     })
   }
 

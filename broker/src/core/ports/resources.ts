@@ -18,8 +18,8 @@ export interface KnownResource extends ResourceName {
   readonly value: string
 }
 
-/** `now` is undefined when it was deleted. */
-export type ResourceListener = (name: ResourceName, now: KnownResource | undefined) => void
+/** `now` is undefined when it was deleted. A listener returns the promise of work that it puts off, so that a failure is reported. */
+export type ResourceListener = (name: ResourceName, now: KnownResource | undefined) => unknown
 
 export interface Resources {
   get(kind: string, tenant: string, name: string): KnownResource | undefined
