@@ -461,6 +461,7 @@ function functionsOf(
         publish: (message, setAside) =>
           publishDue({ messaging: messaging(), topics, metadata }, message, setAside),
         offer: (message, queue) => messaging().offer(message, queue),
+        table: queues.table,
         hasBacklogs: () => everyoneSpeaks(BACKLOGS_SINCE),
       }),
     queues: (parts) => queues.host(parts),

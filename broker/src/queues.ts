@@ -64,6 +64,7 @@ export interface QueueParts {
 
 export interface ComposedQueues {
   readonly client: Queues
+  readonly table: Pick<QueueTable, 'definitionOf'>
   /** Bindings to exchanges of queues that go by themselves. */
   readonly routes: QueueRoutes
   /** Names a connection of this broker for `QueueLifetime.exclusiveTo`, by a text that is unique here. */
@@ -131,6 +132,7 @@ export function composeQueues(parts: QueueParts): ComposedQueues {
   }
   return {
     client,
+    table,
     routes: client,
     exclusiveTo: (connection) => `${metadata.self}/${parts.placement.nodeEpoch}/${connection}`,
     consuming,

@@ -115,7 +115,9 @@ export class Forwarder {
     const peers = isLoose ? NONE : route.peers
     const groups = isLoose ? NONE : route.groups
     const kept = shards.length + groups.length + logs.length + queues.length
-    if ((kept + peers.length === 0 && retainedShard < 0) || (isLoose && !this.#hasRoom())) {
+    // A publisher that sets messages aside has few under way, and would forget a whole backlog at once.
+    const mayDrop = isLoose && receipt?.setAside === undefined
+    if ((kept + peers.length === 0 && retainedShard < 0) || (mayDrop && !this.#hasRoom())) {
       receipt?.settle('accepted')
       return
     }

@@ -7,13 +7,14 @@ import {
   compareKeys,
   decodeRecordBatch,
   encodeRecordBatch,
+  type KeyValue,
   type StorageAdapter,
   scanPage,
 } from '@robust/storage-adapters'
 import type { Message, SetAside } from '../core/message.ts'
 import type { Clock, Timer } from '../core/ports/clock.ts'
 import { queueNameOf, tenantOf } from '../core/queues/queue-key.ts'
-import type { BoundQueue } from '../core/queues/queue-table.ts'
+import type { BoundQueue, QueueTable } from '../core/queues/queue-table.ts'
 import { fromRecord, toRecord } from '../core/record.ts'
 import { requireCommitted, type ShardWriter } from '../core/shard-writer.ts'
 import { decodeJson, encodeJson, rangeOf } from '../core/stored.ts'
@@ -24,6 +25,7 @@ export interface BacklogOptions {
   readonly writer: ShardWriter
   readonly storage: StorageAdapter
   readonly clock: Clock
+  readonly table: Pick<QueueTable, 'definitionOf'>
   /** Resolves with false if the queue is full. */
   readonly offer: (message: Message, queue: BoundQueue) => Promise<boolean>
   /** Every broker that may own the shard next reads these keys. */
@@ -42,6 +44,8 @@ interface Backlog {
 export const BACKLOGS_SINCE = 5
 
 const PREFIX = 'backlog/'
+/** It sorts behind every handle. */
+const LAST = '~'
 const RETRY_MS = 500
 /** So many queues are tried at once. */
 const TURNS_MAX = 32
@@ -101,7 +105,11 @@ export class Backlogs {
       const backlog = this.#backlogOf(queue)
       // Exports may lead one message to a queue by several addresses.
       const key = `${backlog.prefix}${handle}/${bounded(message.address)}`
-      const record = { ...toRecord(message), key: encodeJson({ shard, queue, knownAt, delayMs }) }
+      const id = this.#options.table.definitionOf(queue)?.id
+      const record = {
+        ...toRecord(message),
+        key: encodeJson({ shard, queue, knownAt, delayMs, id }),
+      }
       this.#options.writer.put(key, encodeRecordBatch([record], { baseOffset: 0, leaderEpoch: 0 }))
       rewind(backlog, key)
       this.start()
@@ -156,7 +164,7 @@ export class Backlogs {
     const range = { shard: writer.shard, from, to: rangeOf(backlog.prefix).to }
     const { entries, next } = await scanPage(storage, { ...range, limit, bytesMax: PAGE_BYTES })
     if (this.#stopped) return false
-    const taken = await Promise.all(entries.map(({ value }) => this.#offer(value)))
+    const taken = await Promise.all(entries.map((entry) => this.#offer(backlog, entry)))
     if (this.#stopped) return false
     if (next !== undefined) rewind(backlog, next)
     for (const [at, { key }] of entries.entries()) {
@@ -166,13 +174,28 @@ export class Backlogs {
     return !taken.includes(false)
   }
 
-  #offer(batch: Uint8Array): Promise<boolean> {
-    const { offer, clock } = this.#options
-    const [record] = decodeRecordBatch(batch)
+  /** True: the key can go. */
+  async #offer(backlog: Backlog, { key, value }: KeyValue): Promise<boolean> {
+    const { offer, clock, table, writer } = this.#options
+    const [record] = decodeRecordBatch(value)
     if (!record?.key) throw new Error('a message of a backlog names no queue')
+    const { id, ...bound } = decodeJson<BoundQueue & { id?: number }>(record.key)
+    const known = table.definitionOf(bound.queue)
+    // The queue was deleted, and a later one has its name.
+    if (known !== undefined && id !== undefined && known.id > id) return true
     // The retention of the queue must not count the time in which it had no room.
     const message = { ...fromRecord(record).message, timestampMs: clock.wallMs() }
-    return offer(message, decodeJson(record.key))
+    const place = key.slice(backlog.prefix.length)
+    const fits = message.payload.length <= (known?.policy.bytesMax ?? Number.POSITIVE_INFINITY)
+    if (fits || place.startsWith(LAST)) return offer(message, bound)
+    // Not even the empty queue would take it, so it waits behind all others for a higher limit.
+    const last = `${backlog.prefix}${LAST}${place}`
+    writer.batch(() => {
+      writer.put(last, value)
+      writer.delete(key)
+    })
+    rewind(backlog, last)
+    return true
   }
 }
 

@@ -1,5 +1,6 @@
 import { createMemoryStorage } from '@robust/storage-adapters'
 import { describe, expect, test, vi } from 'vitest'
+import { UNKEPT_BYTES_MAX } from '../core/limits.ts'
 import type { QoS } from '../core/message.ts'
 import { shardOf } from '../core/shard-hash.ts'
 import { rangeOf } from '../core/stored.ts'
@@ -172,6 +173,37 @@ describe('due messages for a full queue', () => {
     await (deleted === 'queue' ? client.delete('full') : schedule?.cancelAll(() => true))
     await cluster.clock.advance(1_000)
     expect(await left()).toEqual([])
+  })
+
+  test('do not go to a later queue of the same name', async () => {
+    const { client, send, stored, left } = await begin()
+    await stored('full')
+    await client.delete('full')
+    await client.create('full', { bindings: ['t/#'] })
+    await send(['new'])
+    expect(await stored('full')).toEqual(['new'])
+    expect(await left()).toEqual([])
+  })
+
+  test('of qos 0 are kept while their broker drops what others publish too fast', async () => {
+    const { cluster, client, widen, stored } = await begin({ qos: 0 })
+    await stored('full')
+    await client.create('stuck', { bindings: ['flood'], policy: { lengthMax: 0 } })
+    const flood = messageTo('flood', '', { qos: 0, payload: Buffer.alloc(UNKEPT_BYTES_MAX) })
+    void cluster.nodes.get('b')?.messaging.publishAndWait(flood, { setAside: () => false })
+    await widen(1_000)
+    expect(await stored('full')).toEqual(TEXTS)
+  })
+
+  test('pass one that is larger than the limit of the queue', async () => {
+    const { client, send, stored } = await begin()
+    await client.create('small', { bindings: ['t/#'], policy: { bytesMax: 8 } })
+    await send(['far too large'])
+    await stored('small')
+    await send(['fits'])
+    expect(await stored('small')).toEqual(['fits'])
+    await client.change('small', () => ({ policy: { bytesMax: 99 } }))
+    expect(await stored('small')).toEqual(['fits', 'far too large'])
   })
 
   test('are not set aside until every broker would find them', async () => {

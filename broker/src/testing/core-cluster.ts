@@ -246,6 +246,7 @@ export class CoreCluster {
       clock: this.clock,
       publish: (message, setAside) => node.messaging.publishAndWait(message, { setAside }),
       offer: (message, queue) => node.messaging.offer(message, queue),
+      table: this.queueTable,
       hasBacklogs: () => this.hasBacklogs,
       onError: (error) => node.errors.push(error),
     })
