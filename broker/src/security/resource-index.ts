@@ -1,5 +1,5 @@
 /**
- * What resources say, by keys that several of them can share. A change costs the same however many there are: a broker gets
+ * This index finds resources by keys that several of them can share. A change costs the same however many there are: a broker gets
  * them one by one, by the thousand at its start and from an import.
  */
 import type { ResourceName } from '../core/ports/resources.ts'
