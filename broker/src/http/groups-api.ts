@@ -2,6 +2,7 @@
 import type { GroupState } from '@robust/console'
 import type { admin } from '@robust/proto'
 import type { FastifyInstance } from 'fastify'
+import { qualified, tenantOfName } from '../core/tenants.ts'
 import { type Asked, described, paged, pageOf, shown } from './described.ts'
 import { actorOf, visitorOf } from './gate.ts'
 import type { ConsolePort, GroupPort } from './ports.ts'
@@ -88,14 +89,14 @@ async function existing(groups: GroupPort, name: string): Promise<admin.Group> {
 
 function soughtOffsets(
   groups: GroupPort,
-  { offsets }: admin.Group,
+  { name, offsets }: admin.Group,
   { to, timeMs = 0, topic: only }: Omit<Seeking['Body'], 'isPreview'>,
 ) {
   const meant = offsets.filter(({ topic }) => only === undefined || topic === only)
   return Promise.all(
     meant.map(async ({ topic, partition, startOffset, endOffset, offset: before }) => {
-      const found =
-        to === 'time' ? await groups.findOffset({ topic, partition, timeMs }) : undefined
+      const asked = { topic: qualified(tenantOfName(name), topic), partition, timeMs }
+      const found = to === 'time' ? await groups.findOffset(asked) : undefined
       const offset = to === 'earliest' ? startOffset : (found ?? endOffset)
       return { topic, partition, before: before ?? null, offset }
     }),

@@ -1,6 +1,7 @@
 /** The HTTP server against stand-ins for the broker. It is one idea: every test meets the same app through the same gate. */
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { admin } from '@robust/proto'
 import { Validator } from '@seriousme/openapi-schema-validator'
 import type { FastifyInstance } from 'fastify'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
@@ -391,6 +392,15 @@ describe('the console', () => {
     expect((await add('secret/%u/#')).statusCode).toBe(204)
     const body = { to: 'time', timeMs: 1e30 }
     expect((await send('POST', 'groups/g/offsets', { body })).statusCode).toBe(400)
+  })
+
+  test('a group is moved to a time by the topic of its own tenant', async () => {
+    port.groups.describe = async (name) =>
+      admin.Group.fromPartial({ name, offsets: [{ topic: 't' }] })
+    port.groups.findOffset = async ({ topic }) => (topic === '$tenants/acme/t' ? 3 : 9)
+    const body = { to: 'time', timeMs: 1 }
+    const answer = await send('POST', 'groups/%24tenants%2Facme%2Fg/offsets', { body })
+    expect(answer.json().items).toMatchObject([{ topic: 't', offset: 3 }])
   })
 
   test('a redrive that is stopped is told by the events', async () => {
