@@ -476,6 +476,14 @@ describe('a group as operators see it', () => {
     await expect(groups.delete(name)).rejects.toThrow('has members')
   })
 
+  test('is described without the owners of its queues', async () => {
+    await commit(0)
+    vi.spyOn(bench.services.topics, 'shardOf').mockReturnValue(7)
+    const asked = vi.spyOn(bench.services.calls, 'ask')
+    await groups.describe(name)
+    expect(new Set(asked.mock.calls.map(([shard]) => shard))).toEqual(new Set([0]))
+  })
+
   test('pops again from where it is moved to, and is gone when it is deleted', async () => {
     const fields = { ...QUEUE, invisibleTime: '10000', maxMsgNums: '9' }
     const pop = async () => readStored((await ask(REQUEST.popMessage, fields)).body).length

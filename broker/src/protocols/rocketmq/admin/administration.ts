@@ -81,14 +81,15 @@ function summaryOf({ clients, topics }: Services, group: string) {
 }
 
 async function describe(services: Services, found: Group): Promise<DescribedGroup | null> {
-  const { calls, topics } = services
   const { group, offsets: committed } = found
   const summary = summaryOf(services, group)
   if (summary.members.length + committed.length === 0) return null
   const places = topicsOf(services, found).flatMap(placesOf)
+  // Any broker reads the progress from storage, so an owner of a queue that is away holds nothing up.
+  const here = shardOfGroup(services, group)
   const offsets = places.map(async ({ topic, partition }) => {
     const asked = { group, topic: topic.id, partition }
-    const popped = await calls.ask(topics.shardOf(topic, partition), ['progress', asked])
+    const popped = await services.calls.ask(here, ['progress', asked])
     const pulled = committed.find((one) => one.topic === topic.id && one.partition === partition)
     const offset = Math.max(pulled?.offset ?? -1, popped.start + popped.done)
     return { topic: topic.name, partition, offset, committedAtMs: 0 }
