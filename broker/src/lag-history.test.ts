@@ -6,8 +6,12 @@ import { VirtualClock } from './testing/virtual-clock.ts'
 test('LagHistory gives large groups a turn each, and keeps an hour', async () => {
   const clock = new VirtualClock()
   const history = new LagHistory(clock)
-  // Records that retention has removed are no lag.
-  const offsets = Array.from({ length: 1_000 }, () => ({ offset: 1, startOffset: 3, endOffset: 5 }))
+  // Records that retention has removed are no lag, nor are those that were done out of order.
+  const offsets = Array.from({ length: 1_000 }, (_, at) => ({
+    offset: 1,
+    endOffset: 5,
+    ...(at % 2 === 0 ? { startOffset: 3 } : { done: 2 }),
+  }))
   let groups = [{ name: 'a' }, { name: 'b' }]
   history.start({
     listGroups: async ({ after }) =>

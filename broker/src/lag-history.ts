@@ -62,8 +62,8 @@ export class LagHistory {
       const offsets = (await calls.describeGroup({ name })).group?.offsets ?? []
       partitions += offsets.length
       let lag = 0
-      for (const { startOffset, endOffset, offset = endOffset } of offsets)
-        lag += Math.max(0, endOffset - Math.max(startOffset, offset))
+      for (const { startOffset, endOffset, done, offset = endOffset } of offsets)
+        lag += Math.max(0, endOffset - Math.max(startOffset, offset + done))
       if (offsets.length > 0) this.#samples.set(name, [...this.of(name), { timeMs, lag }])
     }
     if (groups.length < ROUND_GROUPS) this.#after = ''

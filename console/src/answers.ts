@@ -187,6 +187,8 @@ export interface GroupState extends GroupSummary {
     readonly offset: number | null
     readonly startOffset: number
     readonly endOffset: number
+    /** So many records beyond the offset were acknowledged out of order. They are no lag. */
+    readonly done: number
     readonly committedAtMs: number
   }[]
 }

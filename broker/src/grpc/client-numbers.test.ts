@@ -19,8 +19,10 @@ test.each([
   [2 ** 63, Number.MAX_SAFE_INTEGER],
 ])('a group that has committed the offset %d is shown with %s', async (offset, shown) => {
   const topics = { describe: async () => [{ partition: 0, startOffset: 0, endOffset: 1 }] }
-  const offsets = [{ topic: 't', partition: 0, offset, committedAtMs: 1 }]
+  const offsets = [{ topic: 't', partition: 0, offset, done: 2, committedAtMs: 1 }]
   const group = await toWireGroup(topics as never, { name: 'g', members: [], offsets } as never)
   const bytes = admin.Group.encode(admin.Group.fromPartial(group)).finish()
-  expect(admin.Group.decode(bytes).offsets.map((one) => one.offset)).toEqual([shown])
+  expect(admin.Group.decode(bytes).offsets.map((one) => [one.offset, one.done])).toEqual([
+    [shown, 2],
+  ])
 })

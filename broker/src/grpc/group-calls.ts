@@ -86,8 +86,8 @@ export async function toWireGroup(
       if (one === undefined && !assigned.includes(partition)) continue
       // Clients commit any number. A negative one is no offset, and the answer has room for 53 bits.
       const at = one && one.offset >= 0 && { offset: Math.min(one.offset, Number.MAX_SAFE_INTEGER) }
-      const committedAtMs = one?.committedAtMs ?? 0
-      offsets.push({ topic, partition, startOffset, endOffset, committedAtMs, ...at })
+      const { committedAtMs = 0, done = 0 } = one ?? {}
+      offsets.push({ topic, partition, startOffset, endOffset, committedAtMs, done, ...at })
     }
   }
   return {

@@ -81,6 +81,7 @@ const groupState = {
       offset: orNull('integer', 'Of the next record to be read; null: nothing is committed'),
       startOffset: number(),
       endOffset: number(),
+      done: number('Records beyond the offset that were acknowledged out of order'),
       committedAtMs: number('Unix time'),
     }),
   ),

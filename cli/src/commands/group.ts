@@ -184,8 +184,10 @@ async function offsetOf(
   }
 }
 
-function lagOf({ offset, startOffset, endOffset }: admin.GroupOffset): number | undefined {
-  return offset === undefined ? undefined : Math.max(0, endOffset - Math.max(offset, startOffset))
+function lagOf({ offset, done, startOffset, endOffset }: admin.GroupOffset): number | undefined {
+  return offset === undefined
+    ? undefined
+    : Math.max(0, endOffset - Math.max(offset + done, startOffset))
 }
 
 function readerOf(

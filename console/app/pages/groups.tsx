@@ -49,8 +49,8 @@ function State({ name }: { readonly name: string }) {
 type Offset = GroupState['offsets'][number]
 
 /** Null: nothing is committed, so nobody knows. */
-function lagOf({ offset, startOffset, endOffset }: Offset): number | null {
-  return offset === null ? null : Math.max(0, endOffset - Math.max(offset, startOffset))
+function lagOf({ offset, done, startOffset, endOffset }: Offset): number | null {
+  return offset === null ? null : Math.max(0, endOffset - Math.max(offset + done, startOffset))
 }
 
 /** A group that balances anew writes nothing until it is done. */

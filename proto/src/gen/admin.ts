@@ -520,6 +520,8 @@ export interface GroupOffset {
   startOffset: number;
   endOffset: number;
   committedAtMs: number;
+  /** records beyond the offset that were acknowledged out of order; they are no lag */
+  done: number;
 }
 
 export interface SeekGroupRequest {
@@ -5904,7 +5906,7 @@ export const MemberPartitions: MessageFns<MemberPartitions> = {
 };
 
 function createBaseGroupOffset(): GroupOffset {
-  return { topic: "", partition: 0, startOffset: 0, endOffset: 0, committedAtMs: 0 };
+  return { topic: "", partition: 0, startOffset: 0, endOffset: 0, committedAtMs: 0, done: 0 };
 }
 
 export const GroupOffset: MessageFns<GroupOffset> = {
@@ -5926,6 +5928,9 @@ export const GroupOffset: MessageFns<GroupOffset> = {
     }
     if (message.committedAtMs !== 0) {
       writer.uint32(48).uint64(message.committedAtMs);
+    }
+    if (message.done !== 0) {
+      writer.uint32(56).uint64(message.done);
     }
     return writer;
   },
@@ -5991,6 +5996,14 @@ export const GroupOffset: MessageFns<GroupOffset> = {
             message.committedAtMs = longToNumber(reader.uint64());
             continue;
           }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.done = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -6014,6 +6027,7 @@ export const GroupOffset: MessageFns<GroupOffset> = {
     message.startOffset = object.startOffset ?? 0;
     message.endOffset = object.endOffset ?? 0;
     message.committedAtMs = object.committedAtMs ?? 0;
+    message.done = object.done ?? 0;
     return message;
   },
 };

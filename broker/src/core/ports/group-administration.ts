@@ -32,6 +32,8 @@ export interface DescribedGroup {
     readonly topic: string
     readonly partition: number
     readonly offset: number
+    /** So many records beyond the offset were acknowledged out of order. They are no lag. */
+    readonly done?: number
     /** Wall clock, ms. */
     readonly committedAtMs: number
   }[]

@@ -369,14 +369,14 @@ describe('operators', () => {
   test('see and set it from the command line', async () => {
     await produce(['a=1'], ['a=2'], ['a=3'])
     await beat('a', 0)
-    await fetch('a', 0, { maxRecords: 1 })
-    await acknowledge('a', 1, acks(0, 0, 1))
+    await fetch('a', 0)
+    await acknowledge('a', 1, [...acks(0, 0, 1), ...acks(2, 2, 1)])
     const groups = administrationOf(bench.services)
     expect(await groups.describe('g')).toMatchObject({
       type: 'share',
       state: 'Stable',
       protocol: 'simple',
-      offsets: [{ topic: 'orders', partition: 0, offset: 1 }],
+      offsets: [{ topic: 'orders', partition: 0, offset: 1, done: 1 }],
     })
     await beat('a', -1)
     await groups.seek('g', [{ topic: 'orders', partition: 0, offset: 2 }])

@@ -128,7 +128,8 @@ async function startsOf(
     const place = { topic, partition, group: groupName }
     const progress = await shares.partitions.progressOf(place, origin)
     if (progress === undefined) return []
-    return [{ topic: topic.name, partition, offset: progress.start, committedAtMs: 0 }]
+    const { start: offset, done } = progress
+    return [{ topic: topic.name, partition, offset, done, committedAtMs: 0 }]
   })
   return (await Promise.all(found)).flat()
 }

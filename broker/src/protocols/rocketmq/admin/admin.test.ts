@@ -1,4 +1,4 @@
-// Requests of tools over real logs in virtual time.
+// Requests of tools over real logs in virtual time. It is one idea: every tool looks at the same topic and group.
 
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Access } from '../../../security/access.ts'
@@ -482,6 +482,14 @@ describe('a group as operators see it', () => {
     const asked = vi.spyOn(bench.services.calls, 'ask')
     await groups.describe(name)
     expect(new Set(asked.mock.calls.map(([shard]) => shard))).toEqual(new Set([0]))
+  })
+
+  test('stands at its first message that is not done', async () => {
+    await send(3)
+    const { fields } = await ask(REQUEST.popMessage, { ...QUEUE, invisibleTime: '1000' })
+    const extraInfo = `0 ${fields['popTime']} 1000 ${fields['reviveQid']}`
+    for (const offset of ['0', '2']) await ask(REQUEST.ackMessage, { ...QUEUE, extraInfo, offset })
+    expect((await groups.describe(name))?.offsets[0]).toMatchObject({ offset: 1, done: 1 })
   })
 
   test('pops again from where it is moved to, and is gone when it is deleted', async () => {

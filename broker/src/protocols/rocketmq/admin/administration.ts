@@ -91,8 +91,9 @@ async function describe(services: Services, found: Group): Promise<DescribedGrou
     const asked = { group, topic: topic.id, partition }
     const popped = await services.calls.ask(here, ['progress', asked])
     const pulled = committed.find((one) => one.topic === topic.id && one.partition === partition)
-    const offset = Math.max(pulled?.offset ?? -1, popped.start + popped.done)
-    return { topic: topic.name, partition, offset, committedAtMs: 0 }
+    const offset = Math.max(pulled?.offset ?? -1, popped.start)
+    const done = Math.max(0, popped.start + popped.done - offset)
+    return { topic: topic.name, partition, offset, done, committedAtMs: 0 }
   })
   return { ...summary, protocol: '', reason: '', offsets: await Promise.all(offsets) }
 }
