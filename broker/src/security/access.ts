@@ -88,8 +88,9 @@ export class Access {
   readonly #client: ClientPlace
   readonly #rulesOf: RulesOf
   #rules: readonly Rule[] | undefined
+  #byName: Sorted['byName']
+  /** The rules that are not in `#byName`, as they read for this client. */
   #mine: readonly Rule[] = []
-  #ofAddresses: readonly Rule[] = []
   /** No rule asks for QoS or retain. */
   #isPlain = true
   readonly #decisions = new Map<string, boolean>()
@@ -104,6 +105,11 @@ export class Access {
     this.user = user
     this.#client = client
     this.#rulesOf = rulesOf
+  }
+
+  /** It is another array when the user's rules have changed. */
+  get rules(): readonly Rule[] {
+    return this.#rulesOf(this.user)
   }
 
   /** Without `manner`: in any. */
@@ -136,18 +142,23 @@ export class Access {
 
   /** The rule that decides `mayPublish`. Undefined, here and below: no rule applies, which denies. */
   ruleToPublish(address: string, manner: Manner): Rule | undefined {
-    this.#refresh()
-    const rules = this.#ofAddresses.filter(
-      (rule) => isOf(rule, 'publish') && fits(rule, manner) && matches(rule, address),
+    const rules = this.#about(address).filter(
+      (rule) =>
+        subjectOf(rule) === 'address' &&
+        isOf(rule, 'publish') &&
+        fits(rule, manner) &&
+        matches(rule, address),
     )
     return rules.find(({ allow }) => !allow) ?? rules[0]
   }
 
   /** The rule that decides `maySubscribe`. */
   ruleToSubscribe(filter: string, qos: number): Rule | undefined {
-    this.#refresh()
-    const rules = this.#ofAddresses.filter(
-      (rule) => isOf(rule, 'subscribe') && (rule.qos?.includes(qos) ?? true),
+    const rules = this.#about(hasWildcard(filter) ? undefined : filter).filter(
+      (rule) =>
+        subjectOf(rule) === 'address' &&
+        isOf(rule, 'subscribe') &&
+        (rule.qos?.includes(qos) ?? true),
     )
     const denying = rules.find((rule) => !rule.allow && touches(rule, filter))
     return denying ?? rules.find((rule) => rule.allow && coversAll(rule, filter))
@@ -155,8 +166,7 @@ export class Access {
 
   /** The rule that decides `may`. */
   ruleTo(operation: Operation, on: Subject | TenantSubject, name: string): Rule | undefined {
-    this.#refresh()
-    const rules = this.#mine.filter((rule) => subjectOf(rule) === on && matches(rule, name))
+    const rules = this.#about(name).filter((rule) => subjectOf(rule) === on && matches(rule, name))
     const denying = rules.find((rule) => !rule.allow && isOf(rule, operation))
     const enough = [operation, ...(IMPLIED[operation] ?? [])]
     return denying ?? rules.find((rule) => rule.allow && enough.some((one) => isOf(rule, one)))
@@ -164,18 +174,30 @@ export class Access {
 
   /** Whether a rule names the tenant. A wildcard is not enough to enter a tenant that has users of its own. */
   isInvitedTo(tenant: string): boolean {
-    this.#refresh()
     const prefix = `tenants/${encodeURIComponent(tenant)}/`
-    return this.#mine.some(
+    return this.#about(undefined).some(
       (rule) => rule.allow && (rule.tenant === tenant || rule.pattern.startsWith(prefix)),
     )
   }
 
   /** With any of that kind: one rule allows it, and none denies it for all of them. */
   mayWithAny(operation: Operation, on: Subject): boolean {
-    this.#refresh()
-    const rules = this.#mine.filter((rule) => subjectOf(rule) === on && isOf(rule, operation))
+    const rules = this.#about(undefined).filter(
+      (rule) => subjectOf(rule) === on && isOf(rule, operation),
+    )
     return rules.some(({ allow }) => allow) && !rules.some((rule) => !rule.allow && isOfAll(rule))
+  }
+
+  /** The client's rules that can be about the name, or all of them. */
+  #about(name: string | undefined): readonly Rule[] {
+    this.#refresh()
+    if (this.#byName === undefined) return this.#mine
+    const named = name === undefined ? [...this.#byName.values()].flat() : this.#byName.get(name)
+    return named?.filter((rule) => this.#isForHost(rule)).concat(this.#mine) ?? this.#mine
+  }
+
+  #isForHost({ host }: Rule): boolean {
+    return host === undefined || host === plain(this.#client.address)
   }
 
   #decided(key: string, decide: () => boolean): boolean {
@@ -188,19 +210,46 @@ export class Access {
   }
 
   #refresh(): void {
-    const rules = this.#rulesOf(this.user)
+    const { rules } = this
     if (rules === this.#rules) return
     this.#rules = rules
     this.#decisions.clear()
-    this.#mine = rules.flatMap((rule) => {
-      if (rule.host !== undefined && rule.host !== plain(this.#client.address)) return []
+    const { byName, others } = sorted(rules)
+    this.#byName = byName
+    this.#mine = others.flatMap((rule) => {
+      if (!this.#isForHost(rule)) return []
       if (subjectOf(rule) !== 'address') return [rule]
       const pattern = filledIn(rule, { '%u': this.user, '%c': this.#client.clientId })
       return pattern === undefined ? [] : [{ ...rule, pattern }]
     })
-    this.#ofAddresses = this.#mine.filter((rule) => subjectOf(rule) === 'address')
     this.#isPlain = rules.every(({ qos, retain }) => qos === undefined && retain === undefined)
   }
+}
+
+interface Sorted {
+  /** The rules that are about exactly one name. */
+  readonly byName: ReadonlyMap<string, readonly Rule[]> | undefined
+  readonly others: readonly Rule[]
+}
+
+/** So few rules are not worth the memory of a map, as each device may have its own. */
+const FEW_RULES = 16
+const sortedBefore = new WeakMap<readonly Rule[], Sorted>()
+
+/** A user of Kafka may have a rule for each of thousands of topics, and ask about them all. Its clients share the result. */
+function sorted(rules: readonly Rule[]): Sorted {
+  if (rules.length <= FEW_RULES) return { byName: undefined, others: rules }
+  const known = sortedBefore.get(rules)
+  if (known !== undefined) return known
+  const byName = new Map<string, Rule[]>()
+  const others: Rule[] = []
+  for (const rule of rules) {
+    const { pattern } = rule
+    if (rule.matches !== undefined || rule.prefix || /[+#*%]/.test(pattern)) others.push(rule)
+    else byName.set(pattern, [...(byName.get(pattern) ?? []), rule])
+  }
+  sortedBefore.set(rules, { byName, others })
+  return { byName, others }
 }
 
 const PLAIN: Manner = { qos: 0, retain: false }

@@ -255,6 +255,59 @@ describe('Access', () => {
     expect([client.mayPublish('d/a/b/x'), client.mayPublish('d/a/c/x')]).toEqual([false, true])
   })
 
+  const many = Array.from({ length: 100 }, (_, at) => allow('all', `t${at}`))
+
+  test('a further client reads no rule that is about another name', () => {
+    let reads = 0
+    const counted = {
+      ...allow('all', ''),
+      get pattern() {
+        reads++
+        return 'other'
+      },
+    }
+    const rules = [...many, counted]
+    access(rules).mayPublish('t0')
+    reads = 0
+    const it = access(rules)
+    expect([
+      it.may('describe', 'address', 't1'),
+      it.mayPublish('t2'),
+      it.maySubscribe('t3'),
+    ]).not.toContain(false)
+    expect(reads).toBe(0)
+  })
+
+  test('any two rules decide among many others as they do alone', () => {
+    const names = ['a', 'a/b', 'a/ann', 'a/%u', 'a/+', '#', '*', 'tenants/x/q']
+    const manners: Partial<Rule>[] = [
+      {},
+      { prefix: true },
+      { on: 'group' },
+      { host: '10.0.0.1' },
+      { matches: () => true },
+    ]
+    const all = names.flatMap((name) => manners.map((more) => ({ ...allow('all', name), ...more })))
+    const others = many.slice(0, 20).map((rule): Rule => ({ ...rule, on: 'cluster' }))
+    const decisions = (it: Access) =>
+      [
+        it.isInvitedTo('x'),
+        it.mayWithAny('publish', 'address'),
+        ...names.flatMap((name) => [
+          it.mayPublish(name),
+          it.maySubscribe(name),
+          it.may('describe', 'address', name),
+          it.may('describe', 'group', name),
+        ]),
+      ].join()
+    for (const one of all) {
+      for (const other of all) {
+        const two = [one, { ...other, allow: false }]
+        expect(decisions(access([...two, ...others]))).toBe(decisions(access(two)))
+      }
+    }
+  })
+
   function bound(of: Access) {
     return {
       mayPublish: (address: string) => of.mayPublish(address),
