@@ -34,6 +34,8 @@ export class Connected {
   readonly isUnproved: boolean
   /** Undefined: everything is allowed. */
   readonly access: Access | undefined
+  /** The rules by which its will and subscriptions were last checked. */
+  checkedRules: Access['rules'] | undefined
   /** Wall clock, ms: the client must not stay for longer. */
   readonly until: number | undefined
   readonly #to: MqttSession

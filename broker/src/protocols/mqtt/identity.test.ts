@@ -1,4 +1,5 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Access } from '../../security/access.ts'
 import type { Backend } from '../../security/backends/backend.ts'
 import { hashPassword } from '../../security/password-hash.ts'
 import { MqttBench } from '../../testing/mqtt-bench.ts'
@@ -123,6 +124,21 @@ describe('rights that change', () => {
     const back = await annAs('by-qos')
     await publish('sure/a')
     expect((await back.next('publish')).topic).toBe('sure/a')
+  })
+
+  test('are not tried again on the clients of other users', async () => {
+    users('ann')
+    const ann = await bench.connected({}, as('ann'))
+    await ann.subscribe('calm/a', 1)
+    deny('first')
+    await ann.ping()
+    const tried = vi.spyOn(Access.prototype, 'maySubscribe')
+    onTestFinished(() => tried.mockRestore())
+    deny('second', { user: 'nobody' })
+    await ann.ping()
+    expect(tried).not.toHaveBeenCalled()
+    deny('calm/#')
+    expect((await ann.next('disconnect')).reasonCode).toBe(ReasonCode.notAuthorized)
   })
 
   test('end a subscription that is denied at its QoS only', async () => {

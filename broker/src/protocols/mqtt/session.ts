@@ -325,6 +325,9 @@ export class MqttSession implements PacketSink, OtherSide {
     const { connected } = this
     if (connected?.access === undefined) return
     const { access, session } = connected
+    // Most changes are about other users.
+    if (connected.checkedRules === access.rules) return
+    connected.checkedRules = access.rules
     const will = session.will?.message
     if (will !== undefined && !mayPublish(access, unqualified(will.address), will)) {
       // The session's owner knows no rights, and only the end of the connection takes a will from it.
