@@ -38,6 +38,8 @@ export function isSweeper({ metadata, placement }: SweeperChanges): boolean {
   return metadata.knows(0) && metadata.owner(0)?.node === metadata.self && placement.leaseValid
 }
 
+/** The Placement Center takes 1,000. */
+export const CHANGES_AT_ONCE = 500
 const CALL_MS = 2_000
 const BY_MAX = 255
 /** A broker that does not hear of changes for so long is about to be removed, or loads everything anew. */

@@ -9,7 +9,12 @@ import type { Timer } from '../core/ports/clock.ts'
 import type { KnownResource, Resources } from '../core/ports/resources.ts'
 import type { Queues } from '../core/queues/queues.ts'
 import { TENANT, TENANT_EXPORT, tenantIn } from '../core/tenant-directory.ts'
-import { changeResources, isSweeper, type SweeperChanges } from './change-resources.ts'
+import {
+  CHANGES_AT_ONCE,
+  changeResources,
+  isSweeper,
+  type SweeperChanges,
+} from './change-resources.ts'
 import { BINDING, EXCHANGE } from './exchange-directory.ts'
 import { POLICY_KINDS } from './policy-directory.ts'
 import { PlacedTopics } from './topic-definitions.ts'
@@ -19,8 +24,6 @@ const LOOK_MS = 200
 /** After a failure: somebody cannot be reached. */
 const RETRY_MS = 5_000
 const QUEUES_AT_ONCE = 50
-/** The Placement Center takes 1,000. */
-const CHANGES_AT_ONCE = 500
 /** Everything that a tenant has in the metadata and that is neither a queue nor a topic. */
 const KINDS = [
   EXCHANGE,

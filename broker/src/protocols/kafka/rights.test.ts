@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { Access } from '../../security/access.ts'
 import type { Permission } from '../../security/permissions.ts'
 import { KafkaBench, type KafkaClient } from '../../testing/kafka-fixtures.ts'
@@ -408,6 +408,13 @@ describe('rules', () => {
     expect(await names({ patternType: 4 })).toEqual(['or'])
     const none = await client.ask(DESCRIBE_ACLS, 1, { ...ANYTHING, operation: 0 })
     expect(none.errorCode).toBe(ERROR.INVALID_REQUEST)
+  })
+
+  test('are read once for all filters of a deletion', async () => {
+    client = await bench.connect()
+    const all = vi.spyOn(bench.permissions, 'all')
+    await client.ask(DELETE_ACLS, 3, { filters: [TOPIC_READ, ANYTHING] })
+    expect(all).toHaveBeenCalledTimes(1)
   })
 
   test('are looked at and changed by who may', async () => {

@@ -22,12 +22,15 @@ interface Found {
   readonly binding: Binding
 }
 
-function find({ services }: Call, filter: BindingFilter): Found[] {
+function stored({ services }: Call): Found[] {
   return services.permissions.all().flatMap((permission) => {
     const binding = bindingOf(permission)
-    const isWanted = binding !== undefined && matchesFilter(binding, filter)
-    return isWanted ? [{ permission, binding }] : []
+    return binding === undefined ? [] : [{ permission, binding }]
   })
+}
+
+function find(among: readonly Found[], filter: BindingFilter): Found[] {
+  return among.filter(({ binding }) => matchesFilter(binding, filter))
 }
 
 export function describeAcls(
@@ -36,7 +39,7 @@ export function describeAcls(
 ): ResponseOf<typeof DESCRIBE_ACLS> {
   if (!isFilter(filter)) return { ...FINE, ...NO_FILTER, throttleTimeMs: 0, resources: [] }
   const byResource = new Map<string, Binding & { readonly acls: Binding[] }>()
-  for (const { binding } of find(call, filter)) {
+  for (const { binding } of find(stored(call), filter)) {
     const { resourceType, patternType, resourceName } = binding
     const key = JSON.stringify([resourceType, patternType, resourceName])
     const resource = byResource.get(key) ?? { ...binding, acls: [] }
@@ -67,7 +70,8 @@ export async function deleteAcls(
   call: Call,
   { filters }: RequestOf<typeof DELETE_ACLS>,
 ): Promise<ResponseOf<typeof DELETE_ACLS>> {
-  const found = filters.map((filter) => (isFilter(filter) ? find(call, filter) : undefined))
+  const known = stored(call)
+  const found = filters.map((filter) => (isFilter(filter) ? find(known, filter) : undefined))
   const all = found.flatMap((each) => each?.map(({ permission }) => permission) ?? [])
   const failure = await failureOf(() =>
     actingAs(call.services.permissions, call.identity.actor).remove(all),
