@@ -1,7 +1,7 @@
 // `rabbitmq-definitions.json` was exported by RabbitMQ 4.2.4.
 
 import { readFileSync } from 'node:fs'
-import { afterEach, beforeEach, expect, test } from 'vitest'
+import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { cpuMsOf } from '../../../testing/cpu-time.ts'
 import { ManagementBench } from '../../../testing/management-bench.ts'
 
@@ -153,4 +153,19 @@ test('many topic permissions of one user are gathered in linear time', async () 
     expect(answered.body).toMatchObject({ reason: expect.stringMatching('write is no regular') })
   }
   expect(await cpuMsOf(ask)).toBeLessThan(2_000)
+})
+
+test('an export does not search the queues for each binding', async () => {
+  const bindings = Array.from({ length: 20 }, (_, at) => ({
+    source: 'amq.topic',
+    destination: 'q',
+    routing_key: `k${at}`,
+  }))
+  await bench.ask('POST', '/definitions/%2F', {
+    body: { queues: [{ name: 'q', durable: true }], bindings },
+  })
+  const looked = vi.fn(() => 'q')
+  Object.defineProperty(bench.amqp.broker.queues.get('q'), 'name', { get: looked })
+  expect((await exported())['bindings']).toHaveLength(bindings.length)
+  expect(looked.mock.calls.length).toBeLessThan(bindings.length)
 })

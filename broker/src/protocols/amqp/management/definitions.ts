@@ -59,12 +59,13 @@ function objectsIn(call: Call): JsonObject {
     amqp.queues.list(tenant).filter(({ lifetime }) => lifetime?.exclusiveTo === undefined),
   )
   const exchanges = tenants.flatMap((tenant) => amqp.exchanges.list(tenant))
-  const isKept = (tenant: string, queue: string): boolean =>
-    queues.some((one) => one.tenant === tenant && one.name === queue)
+  const kept = new Set(queues.map(({ tenant, name }) => `${tenant}\0${name}`))
   const bindings = tenants.flatMap((tenant) =>
     amqp.exchanges
       .bindings(tenant)
-      .filter(({ destination: { kind, name } }) => kind === 'exchange' || isKept(tenant, name))
+      .filter(
+        ({ destination: { kind, name } }) => kind === 'exchange' || kept.has(`${tenant}\0${name}`),
+      )
       .map((binding) => describeBinding({ tenant, ...binding })),
   )
   const policies = (kind: string): JsonObject[] =>
