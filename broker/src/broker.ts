@@ -496,7 +496,7 @@ function keepersOf(metadata: MetadataCache) {
     policies,
     clock: systemClock,
     changed: (tenant) => {
-      queueTable.refresh(tenant)
+      queueTable.refresh(tenant, policies.takeTouched(tenant))
       exchangeTable.refreshAlternates(tenant)
     },
   })

@@ -3,7 +3,7 @@
  */
 import { FilterIndex } from '../filter-index.ts'
 import { shardOf } from '../shard-hash.ts'
-import { qualified } from '../tenants.ts'
+import { DEFAULT_TENANT, qualified } from '../tenants.ts'
 import { queueKey, tenantOf } from './queue-key.ts'
 import type { QueueDefinition, QueuePolicy } from './queue-policy.ts'
 import type { KnownQueue } from './queues.ts'
@@ -45,6 +45,8 @@ export type PolicyOf = (queue: KnownQueue) => QueuePolicy
 export class QueueTable {
   readonly #policyOf: PolicyOf
   readonly #byKey = new Map<string, Known>()
+  /** The same once more, by tenant. `default` is left out, so that a cluster without tenants pays no memory for it. */
+  readonly #byTenant = new Map<string, Map<string, KnownQueue>>()
   readonly #index = new FilterIndex<string>((key) => key)
   /** Keys of queues that were deleted, for certain, by id. */
   readonly #deleted = new Map<number, string>()
@@ -65,7 +67,8 @@ export class QueueTable {
 
   /** In no order. */
   *list(tenant: string): Generator<KnownQueue> {
-    for (const { queue } of this.#byKey.values()) if (queue.tenant === tenant) yield queue
+    if (tenant !== DEFAULT_TENANT) yield* this.#byTenant.get(tenant)?.values() ?? []
+    else for (const { queue } of this.#byKey.values()) if (queue.tenant === tenant) yield queue
   }
 
   /** Looks through the queues of all tenants. */
@@ -80,6 +83,10 @@ export class QueueTable {
     const before = this.#byKey.get(key)
     const definition = definitionOf(queue, this.#policyOf(queue))
     this.#byKey.set(key, { queue, definition, shard: undefined })
+    if (queue.tenant !== DEFAULT_TENANT) {
+      const others = this.#byTenant.get(queue.tenant) ?? new Map()
+      this.#byTenant.set(queue.tenant, others.set(key, queue))
+    }
     this.#unbind(key, before)
     for (const filter of queue.bindings) this.#index.add(qualified(queue.tenant, filter), key)
     const isRoute = queue.bindings.length > 0 || (before?.queue.bindings.length ?? 0) > 0
@@ -87,11 +94,12 @@ export class QueueTable {
   }
 
   /** Owners of queues of the tenant are told what these are to do now. */
-  refresh(tenant: string): void {
-    for (const [key, { queue, definition }] of this.#byKey) {
-      if (queue.tenant !== tenant) continue
+  refresh(tenant: string, isTouched: (name: string) => boolean): void {
+    for (const queue of this.list(tenant)) {
+      if (!isTouched(queue.name)) continue
+      const key = queueKey(tenant, queue.name)
       const now = definitionOf(queue, this.#policyOf(queue))
-      if (JSON.stringify(now) === JSON.stringify(definition)) continue
+      if (JSON.stringify(now) === JSON.stringify(this.definitionOf(key))) continue
       this.#byKey.set(key, { queue, definition: now, shard: undefined })
       this.#tell(key, false)
     }
@@ -102,6 +110,8 @@ export class QueueTable {
     const known = this.#byKey.get(key)
     if (known === undefined) return
     this.#byKey.delete(key)
+    this.#byTenant.get(tenant)?.delete(key)
+    if (this.#byTenant.get(tenant)?.size === 0) this.#byTenant.delete(tenant)
     this.#unbind(key, known)
     this.#tell(key, known.queue.bindings.length > 0)
   }

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { ExchangeTable } from '../../core/exchanges/exchange-table.ts'
 import { DEFAULT_QUEUE_POLICY } from '../../core/queues/queue-policy.ts'
 import { QueueTable } from '../../core/queues/queue-table.ts'
@@ -8,6 +8,7 @@ import type { Table } from './packets.ts'
 import { Policies, type StoredPolicy } from './policies.ts'
 import { policyOf, type QueueType, withType } from './queue-arguments.ts'
 import { storedSettings, timeoutOf } from './queues.ts'
+import { type FederationDeps, federationLinks } from './shovel/federation.ts'
 
 function bench() {
   const policies = new Policies()
@@ -16,7 +17,7 @@ function bench() {
   const put = (name: string, more: Partial<StoredPolicy>, isOperators = false): void => {
     const usual = { pattern: '.*', applyTo: 'all', priority: 0, definition: {} }
     policies.set({ ...usual, ...more, tenant: 'default', name, isOperators })
-    queues.refresh('default')
+    queues.refresh('default', policies.takeTouched('default'))
     exchanges.refreshAlternates('default')
   }
   const declare = (name: string, given: Table = new Map(), type: QueueType = 'classic'): void => {
@@ -30,6 +31,44 @@ function bench() {
 }
 
 describe('Policies', () => {
+  test('a change is tried on the queues that its old or new pattern matches, and no others', () => {
+    const { policies, put, declare, obeyed } = bench()
+    const names = ['old', 'new', 'other']
+    for (const name of names) declare(name)
+    put('p', { pattern: 'old', definition: { 'max-length': 1 } })
+    const tried = vi.spyOn(policies, 'matchingQueue')
+    put('p', { pattern: 'new', definition: { 'max-length': 1 } })
+    expect(names.map((name) => obeyed(name)?.lengthMax)).toEqual([undefined, 1, undefined])
+    expect(tried).toHaveBeenCalledTimes(2)
+  })
+
+  test('federation tries only queues that may have upstreams, and once for all of these', () => {
+    const { policies, queues, put, declare } = bench()
+    for (const name of ['far', 'far.not', 'near']) declare(name)
+    const definition = { 'federation-upstream-set': 'all' }
+    put('exchanges', { applyTo: 'exchanges', definition })
+    put('queues', { pattern: '^far', definition })
+    put('wins', { pattern: 'not', priority: 1 })
+    const upstreams = ['a', 'b'].map((name) => ({
+      tenant: 'default',
+      name,
+      version: 1,
+      definition: { uri: 'amqp://there' },
+    }))
+    const tried = vi.spyOn(policies, 'matchingQueue')
+    const links = federationLinks({
+      policies,
+      parameters: (kind: string) => (kind === 'federation-upstream' ? upstreams : []),
+      queues: { list: () => [...queues.list('default')] },
+      exchanges: { list: () => [] },
+    } as unknown as FederationDeps)
+    expect(links.map(({ federated }) => `${federated.upstream} ${federated.name}`)).toEqual([
+      'a far',
+      'b far',
+    ])
+    expect(tried).toHaveBeenCalledTimes(2)
+  })
+
   test('arguments win, and of limits the lowest counts', () => {
     const { put, declare, obeyed } = bench()
     declare(
@@ -80,7 +119,7 @@ describe('Policies', () => {
     for (const name of ['low', 'high', 'quorum']) {
       policies.remove({ tenant: 'default', name, isOperators: false })
     }
-    queues.refresh('default')
+    queues.refresh('default', policies.takeTouched('default'))
     expect(obeyed('orders.safe')).toMatchObject({ deliveriesMax: 21 })
     expect(obeyed('orders.new')).toMatchObject({ lengthMax: undefined })
   })

@@ -141,6 +141,8 @@ const NOTHING: Matching = { policy: undefined, operators: undefined, definition:
 export class Policies {
   /** By tenant, and then in the order in which they are tried. */
   readonly #all = new Map<string, Compiled[]>()
+  /** By tenant, the patterns of the policies that have come or gone since `takeTouched`. */
+  readonly #touched = new Map<string, NamePattern[]>()
 
   set(policy: NamedPolicy): void {
     this.remove(policy)
@@ -151,13 +153,38 @@ export class Policies {
     // Names decide among equals, because a broker that starts later gets the policies in another order.
     all.sort((a, b) => b.priority - a.priority || (a.name < b.name ? -1 : 1))
     this.#all.set(policy.tenant, all)
+    this.#touch(policy.tenant, matches)
   }
 
   remove({ tenant, name, isOperators }: Omit<NamedPolicy, keyof StoredPolicy>): void {
-    const isOther = (one: Compiled) => one.name !== name || one.isOperators !== isOperators
-    const left = (this.#all.get(tenant) ?? []).filter(isOther)
+    const all = this.#all.get(tenant) ?? []
+    const gone = all.find((one) => one.name === name && one.isOperators === isOperators)
+    if (gone === undefined) return
+    this.#touch(tenant, gone.matches)
+    const left = all.filter((one) => one !== gone)
     if (left.length === 0) this.#all.delete(tenant)
     else this.#all.set(tenant, left)
+  }
+
+  #touch(tenant: string, pattern: NamePattern): void {
+    this.#touched.set(tenant, [...(this.#touched.get(tenant) ?? []), pattern])
+  }
+
+  /** Tells the names that the changes since the last call can be about, so that others need not be tried on every policy. */
+  takeTouched(tenant: string): NamePattern {
+    const patterns = this.#touched.get(tenant) ?? []
+    this.#touched.delete(tenant)
+    return (name) => patterns.some((matches) => matches(name))
+  }
+
+  /** Tells the names that a policy with upstreams is about. Another policy may still win over it. */
+  mayFederate(tenant: string, kind: 'exchange' | 'queue'): NamePattern {
+    const federating = (this.#all.get(tenant) ?? [])
+      .filter(({ definition }) => UPSTREAM in definition || UPSTREAM_SET in definition)
+      .filter(
+        ({ applyTo }) => applyTo === 'all' || (applyTo === 'exchanges') === (kind === 'exchange'),
+      )
+    return (name) => federating.some(({ matches }) => matches(name))
   }
 
   matchingQueue(queue: KnownQueue): Matching {

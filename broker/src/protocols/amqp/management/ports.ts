@@ -86,6 +86,6 @@ export interface ManagementServices {
   readonly amqp: AmqpServices
   readonly metadata: Metadata
   readonly cluster: ClusterPort
-  readonly policies: Pick<Policies, 'matchingQueue' | 'matchingExchange'>
+  readonly policies: Pick<Policies, 'matchingQueue' | 'matchingExchange' | 'mayFederate'>
   readonly authenticator: Pick<Authenticator, 'authenticate' | 'refusalOfPage'>
 }

@@ -20,7 +20,7 @@ export interface Parameter {
 }
 
 export interface FederationDeps extends Pick<AmqpServices, 'exchanges' | 'queues'> {
-  readonly policies: Pick<Policies, 'matchingQueue' | 'matchingExchange'>
+  readonly policies: Pick<Policies, 'matchingQueue' | 'matchingExchange' | 'mayFederate'>
   readonly parameters: (component: string) => readonly Parameter[]
 }
 
@@ -81,9 +81,14 @@ export function federationLinks(
   deps: FederationDeps,
   onTrouble?: (upstream: string, error: ShovelError) => void,
 ): LinkDefinition[] {
+  // This runs every second, so the objects of a tenant are looked at once for all its upstreams.
+  const byTenant = new Map<string, readonly Candidate[]>()
+  const sets = deps.parameters(UPSTREAM_SET)
   return deps.parameters(UPSTREAM).flatMap((upstream) => {
+    const candidates = byTenant.get(upstream.tenant) ?? candidatesIn(upstream.tenant, deps)
+    byTenant.set(upstream.tenant, candidates)
     try {
-      return linksFrom(upstream, deps)
+      return linksFrom(upstream, sets, candidates)
     } catch (error) {
       if (!(error instanceof ShovelError)) throw error
       onTrouble?.(upstream.name, error)
@@ -94,20 +99,42 @@ export function federationLinks(
 
 function linksFrom(
   upstream: Parameter,
-  { parameters, policies, exchanges, queues }: FederationDeps,
+  allSets: readonly Parameter[],
+  candidates: readonly Candidate[],
 ): LinkDefinition[] {
   const { tenant } = upstream
-  const sets = parameters(UPSTREAM_SET).filter(
+  const sets = allSets.filter(
     (set) => set.tenant === tenant && membersOf(set.definition).includes(upstream.name),
   )
   const setNames: unknown[] = ['all', ...sets.map(({ name }) => name)]
-  const isNamedIn = (policy: Definition): boolean =>
-    policy[UPSTREAM] === upstream.name || setNames.includes(policy[UPSTREAM_SET])
+  return candidates
+    .filter(
+      ({ policy }) => policy[UPSTREAM] === upstream.name || setNames.includes(policy[UPSTREAM_SET]),
+    )
+    .map(({ kind, name }) => linkOf(upstream, kind, name))
+}
+
+interface Candidate extends Pick<Federated, 'kind' | 'name'> {
+  readonly policy: Definition
+}
+
+function candidatesIn(
+  tenant: string,
+  { policies, exchanges, queues }: FederationDeps,
+): Candidate[] {
+  const isExchangeMeant = policies.mayFederate(tenant, 'exchange')
+  const isQueueMeant = policies.mayFederate(tenant, 'queue')
   return [
     ...exchanges
       .list(tenant)
-      .filter((one) => !one.internal && isNamedIn(policies.matchingExchange(one).definition))
-      .map(({ name }) => linkOf(upstream, 'exchange', name)),
+      .filter((one) => !one.internal && isExchangeMeant(one.name))
+      .map(
+        (one): Candidate => ({
+          kind: 'exchange',
+          name: one.name,
+          policy: policies.matchingExchange(one).definition,
+        }),
+      ),
     ...queues
       .list(tenant)
       .filter(
@@ -116,7 +143,13 @@ function linksFrom(
           stream === undefined &&
           lifetime?.exclusiveTo === undefined,
       )
-      .filter((one) => isNamedIn(policies.matchingQueue(one).definition))
-      .map(({ name }) => linkOf(upstream, 'queue', name)),
+      .filter((one) => isQueueMeant(one.name))
+      .map(
+        (one): Candidate => ({
+          kind: 'queue',
+          name: one.name,
+          policy: policies.matchingQueue(one).definition,
+        }),
+      ),
   ]
 }
