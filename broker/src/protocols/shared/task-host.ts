@@ -26,6 +26,7 @@ export class TaskHost<D extends TaskDefinition, T extends Task<D>> {
   readonly #options: TaskHostOptions<D, T>
   readonly #tasks = new Map<string, T>()
   readonly #stopping = new Map<string, Promise<void>>()
+  #wanted = new Map<string, D>()
   #isOn = false
 
   constructor(options: TaskHostOptions<D, T>) {
@@ -47,14 +48,14 @@ export class TaskHost<D extends TaskDefinition, T extends Task<D>> {
   reconcile(): void {
     const { definitions, isMine, begin } = this.#options
     const mine = this.#isOn ? definitions().filter(({ name }) => isMine(name)) : []
-    const wanted = new Map(mine.map((definition) => [definition.name, definition]))
+    this.#wanted = new Map(mine.map((definition) => [definition.name, definition]))
     for (const [name, task] of this.#tasks) {
-      if (wanted.get(name)?.version === task.definition.version) continue
+      if (this.#wanted.get(name)?.version === task.definition.version) continue
       this.#tasks.delete(name)
       this.#stop(name, task)
     }
-    for (const [name, definition] of wanted) {
-      // The one before may hold what the next one needs; its end leads here again.
+    for (const [name, definition] of this.#wanted) {
+      // The one before may hold what the next one needs; its end begins the next.
       if (this.#tasks.has(name) || this.#stopping.has(name)) continue
       this.#tasks.set(name, begin(definition))
     }
@@ -67,7 +68,10 @@ export class TaskHost<D extends TaskDefinition, T extends Task<D>> {
   #stop(name: string, task: T): void {
     const stopped = task.stop().then(() => {
       this.#stopping.delete(name)
-      if (this.#isOn) this.reconcile()
+      // A thousand may end together, so none of them reads all definitions again.
+      const { isMine, begin } = this.#options
+      const next = this.#wanted.get(name)
+      if (next !== undefined && isMine(name)) this.#tasks.set(name, begin(next))
     })
     this.#stopping.set(name, stopped)
   }
