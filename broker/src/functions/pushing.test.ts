@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { HEADER } from '../core/queues/headers.ts'
 import type { Received } from '../core/queues/queue-requests.ts'
 import { QueueBench, valuesOf } from '../testing/queue-fixtures.ts'
@@ -36,6 +36,15 @@ describe('pushing', () => {
     )
     return { got, added, queue }
   }
+
+  test('an empty queue is not searched every second for the sake of its consumer', async () => {
+    const bench = await benchOf()
+    const { queue } = await consumer(bench, 'a')
+    await settle()
+    const searched = vi.spyOn(queue.receivers, 'exclusively')
+    await bench.clock.advance(3_000)
+    expect(searched).not.toHaveBeenCalled()
+  })
 
   test('within the credit, in turn, and to others when a consumer goes', async () => {
     const bench = await benchOf()

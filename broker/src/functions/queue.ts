@@ -486,9 +486,12 @@ export class Queue {
       for (const forgotten of store.deduplication.forget(store.nowMs)) {
         await new Promise((resolve) => store.batch(() => store.write(forgotten), resolve))
       }
-      await this.#expire()
-      await this.#dropHeads()
-      await this.#keepStragglers()
+      // Thousands of consumers may wait at empty queues.
+      if (this.#hasMessages) {
+        await this.#expire()
+        await this.#dropHeads()
+        await this.#keepStragglers()
+      }
       this.#checkTransactions()
       this.#redriveSome()
       this.#picker.forgetIdle()
@@ -499,11 +502,16 @@ export class Queue {
     }
   }
 
+  get #hasMessages(): boolean {
+    const { store } = this
+    return store.ready + store.leased + store.delayed + store.leaving.size > 0
+  }
+
   /** There is something to do in `care` soon. */
   get isBusy(): boolean {
     const { store } = this
     return (
-      store.ready + store.leased + store.delayed + store.leaving.size > 0 ||
+      this.#hasMessages ||
       this.redrives.active !== undefined ||
       this.transactions.size + store.deduplication.size + this.receivers.consumers.size > 0 ||
       this.#reservations.size > 0
