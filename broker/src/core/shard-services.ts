@@ -94,8 +94,13 @@ export class ShardServices {
   }
 
   allOwned(): readonly OwnedShard[] {
-    const shards = Array.from({ length: this.#options.directory.shardCount }, (_, shard) => shard)
-    return shards.flatMap((shard) => this.owned(shard) ?? [])
+    // Each tenant asks every few seconds, and a loop costs a fraction of `flatMap`.
+    const all: OwnedShard[] = []
+    for (let shard = 0; shard < this.#options.directory.shardCount; shard++) {
+      const owned = this.owned(shard)
+      if (owned !== undefined) all.push(owned)
+    }
+    return all
   }
 
   /** One shard of each broker that owns any: for questions about all that is kept. */

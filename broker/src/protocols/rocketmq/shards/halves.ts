@@ -90,6 +90,7 @@ const REQUESTS_MAX = 1_024
 export class Halves implements Pick<Answering, keyof HalfCalls> {
   readonly #options: HalvesOptions
   readonly #shards = new WeakMap<OwnedShard, Promise<Waiting>>()
+  readonly #loaded = new WeakMap<OwnedShard, Waiting>()
   readonly #reserved = new WeakMap<OwnedShard, number>()
   /** Holds the ids of the newest requests. A second copy would be checked, and committed too. */
   readonly #requests = new WeakMap<OwnedShard, Map<string, number>>()
@@ -104,11 +105,15 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
 
   start(): void {
     this.#timer = this.#options.clock.after(LOOK_MS, () => {
+      // Each tenant does this, and most shards have nothing of it.
+      const shards = this.#options.allOwned().filter((at) => this.#loaded.get(at)?.size !== 0)
       // Giving up waits for another topic and its owner, which checks must not.
-      this.#givingUp ??= this.#look((at) => this.#giveUpAt(at)).finally(() => {
+      this.#givingUp ??= this.#look(shards, (at) => this.#giveUpAt(at)).finally(() => {
         this.#givingUp = undefined
       })
-      void this.#look((at) => this.#checkAt(at)).finally(() => this.#isStopped || this.start())
+      void this.#look(shards, (at) => this.#checkAt(at)).finally(
+        () => this.#isStopped || this.start(),
+      )
     })
   }
 
@@ -200,8 +205,11 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
     })
   }
 
-  async #look(lookAt: (at: OwnedShard) => Promise<void>): Promise<void> {
-    for (const at of this.#options.allOwned()) {
+  async #look(
+    shards: readonly OwnedShard[],
+    lookAt: (at: OwnedShard) => Promise<void>,
+  ): Promise<void> {
+    for (const at of shards) {
       if (this.#isStopped) return
       // A shard that cannot be read now is looked at again.
       await lookAt(at).catch(() => undefined)
@@ -273,6 +281,7 @@ export class Halves implements Pick<Answering, keyof HalfCalls> {
       opened = Promise.all([this.#load(at), at.get(RESERVED_KEY)]).then(([waiting, reserved]) => {
         if (reserved !== undefined)
           this.#newest = Math.max(this.#newest, Number(Buffer.from(reserved).toString()))
+        this.#loaded.set(at, waiting)
         return waiting
       })
       this.#shards.set(at, opened)
