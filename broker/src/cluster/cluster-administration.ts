@@ -143,14 +143,24 @@ export class ClusterAdministration {
   }
 
   /** Asks every broker; one of them answers for what it coordinates. Rejects with UNAVAILABLE while none does. */
-  async #coordinator<Reply>(
+  #coordinator<Reply>(
     invoke: (broker: Broker, done: Done<Reply>) => ClientUnaryCall,
     isMeant: (reply: Reply) => boolean,
   ): Promise<Reply> {
-    const replies = await this.#askAll<Reply>(invoke)
-    const found = replies.find(({ reply }) => isMeant(reply))
-    if (found !== undefined) return found.reply
-    throw new BrokerError('UNAVAILABLE', 'its shard has no open owner at the moment')
+    return new Promise((resolve, reject) => {
+      let reason = new BrokerError('UNAVAILABLE', 'its shard has no open owner at the moment')
+      const asked = this.nodes().map(({ nodeId }) =>
+        this.#ask(nodeId, invoke).then(
+          (reply) => isMeant(reply) && resolve(reply),
+          (error: BrokerError) => {
+            // A broker that is away matters only if no other one is meant.
+            if (error.code === 'UNAVAILABLE') reason = error
+            else reject(error)
+          },
+        ),
+      )
+      void Promise.all(asked).then(() => reject(reason))
+    })
   }
 
   /** False: it is not connected anywhere. */
