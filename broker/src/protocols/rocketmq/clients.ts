@@ -99,6 +99,9 @@ const CHECK_MS = 10_000
 const ANSWER_MS = 10_000
 /** Longest time that a client keeps a message without a word about it, as other brokers have it. */
 const KEPT_MS_MAX = 3 * 3_600_000
+/** A group of this size hears of every change at once. */
+const FEW_MEMBERS = 16
+const PAUSE_MS_PER_MEMBER = 2
 const NOBODY: readonly string[] = []
 
 export class ClientTable {
@@ -110,6 +113,8 @@ export class ClientTable {
   readonly #groups = new Map<string, Map<string, number>>()
   /** By group, and then by broker and client id. Each pull asks for its group, and must not cost a look at every client. */
   readonly #consumers = new Map<string, Map<string, Consuming>>()
+  /** These groups have just had a notice, and the next one waits. */
+  readonly #pauses = new Map<string, { readonly timer: Timer; isOwed: boolean }>()
   readonly #timers: Timer[] = []
   readonly lite: LiteSubscriptions
   /** These brokers have told of all their clients. */
@@ -136,6 +141,7 @@ export class ClientTable {
   stop(): void {
     this.#isStopped = true
     for (const timer of this.#timers) timer.cancel()
+    for (const { timer } of this.#pauses.values()) timer.cancel()
   }
 
   /** The clients of every broker; one that is connected to several comes once for each. */
@@ -418,28 +424,20 @@ export class ClientTable {
 
   #change(node: string, clients: readonly Client[], gone: readonly string[]): void {
     const known = this.#byNode.get(node) ?? new Map<string, Client>()
-    const before = new Map<string, readonly string[]>()
-    const touch = ({ consumers }: Client): void => {
-      for (const { groupName } of consumers) {
-        if (!before.has(groupName)) before.set(groupName, this.members(groupName))
-      }
-    }
+    const changed = new Set<string>()
     const next = [...clients.map((client) => [client.clientId, client] as const)]
     for (const [clientId, client] of [...next, ...gone.map((id) => [id, undefined] as const)]) {
       const old = known.get(clientId)
-      if (old !== undefined) touch(old)
-      if (client !== undefined) touch(client)
-      this.#count(old, -1)
-      this.#count(client, 1)
+      // The new state is counted first, so that a member that stays is never missing.
+      this.#count(client, 1, changed)
+      this.#count(old, -1, changed)
       this.#index(`${node} ${clientId}`, old, client)
       if (client === undefined) known.delete(clientId)
       else known.set(clientId, client)
     }
     if (known.size === 0) this.#byNode.delete(node)
     else this.#byNode.set(node, known)
-    for (const [group, members] of before) {
-      if (members.join('\n') !== this.members(group).join('\n')) this.#tell(group)
-    }
+    for (const group of changed) this.#tell(group)
   }
 
   #index(place: string, old: Client | undefined, client: Client | undefined): void {
@@ -457,13 +455,15 @@ export class ClientTable {
     }
   }
 
-  #count(client: Client | undefined, by: 1 | -1): void {
+  /** `changed` gets the groups that gain or lose a member. */
+  #count(client: Client | undefined, by: 1 | -1, changed: Set<string>): void {
     if (client === undefined) return
     for (const { groupName, consumeType } of client.consumers) {
       // They have no queues of their own: the others must not leave them any.
       if (consumeType === 'CONSUME_POP') continue
       const members = this.#groups.get(groupName) ?? new Map<string, number>()
       const count = (members.get(client.clientId) ?? 0) + by
+      if (count === 0 || !members.has(client.clientId)) changed.add(groupName)
       if (count > 0) members.set(client.clientId, count)
       else members.delete(client.clientId)
       if (members.size === 0) this.#groups.delete(groupName)
@@ -471,11 +471,29 @@ export class ClientTable {
     }
   }
 
+  /** Each member answers a notice by asking for all members, so a large group hears of many changes together. */
   #tell(group: string): void {
-    for (const id of new Set(this.consumersOf(group).map(({ client }) => client.clientId))) {
+    const pause = this.#pauses.get(group)
+    if (pause !== undefined) {
+      pause.isOwed = true
+      return
+    }
+    const ids = new Set(this.consumersOf(group).map(({ client }) => client.clientId))
+    if (ids.size > FEW_MEMBERS) this.#pause(group, ids.size * PAUSE_MS_PER_MEMBER)
+    for (const id of ids) {
       for (const channel of this.#here.get(id)?.consumersOf(group) ?? [])
         channel.groupChanged(group)
     }
+  }
+
+  #pause(group: string, ms: number): void {
+    if (this.#isStopped) return
+    const timer = this.#options.clock.after(ms, () => {
+      this.#pauses.delete(group)
+      if (pause.isOwed) this.#tell(group)
+    })
+    const pause = { timer, isOwed: false }
+    this.#pauses.set(group, pause)
   }
 
   #check(): void {

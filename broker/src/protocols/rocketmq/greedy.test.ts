@@ -183,3 +183,23 @@ test('full storage refuses a delayed message, but not one that a consumer sends 
   await commits(20)
   expect(bench.later).toHaveLength(1)
 })
+
+test('members that come or go at once cost each other a few notices, the last one after the last change', async () => {
+  const { clients } = bench.services
+  const said = { remote: '', version: 0, producers: [], consumers: [{ groupName: 'g' }] }
+  const channels = Array.from({ length: 200 }, () => ({
+    groupChanged: vi.fn(() => clients.consumersOf('g').length),
+    checkTransaction: () => undefined,
+  }))
+  const sorted = vi.spyOn(clients, 'members')
+  const first = channels[0]?.groupChanged
+  for (const [at, channel] of channels.entries())
+    clients.beat({ ...said, clientId: `c${at}` }, channel)
+  await bench.logs.clock.advance(1_000)
+  expect(first).toHaveLastReturnedWith(200)
+  for (const channel of channels.slice(100)) clients.closed(channel)
+  await bench.logs.clock.advance(1_000)
+  expect(first).toHaveLastReturnedWith(100)
+  expect(first?.mock.calls.length).toBeLessThan(30)
+  expect(sorted).not.toHaveBeenCalled()
+})
