@@ -333,6 +333,8 @@ export class PriorityLog {
     }
     const request = { shard: writer.shard, log: this.log, fromOffset: offset, bytesMax: READ_BYTES }
     const { batches } = await storage.read(request)
+    // Unsettled messages may fill the cache, and each further one would cost a read. Offered ones cannot be read yet.
+    if (this.#cache.isFull) this.#cache.keepOnly(this.#storedEnd, this.end)
     let found: NewRecord | undefined
     for (const batch of batches) {
       for (const record of decodeRecordBatch(batch)) {
@@ -345,9 +347,10 @@ export class PriorityLog {
     return found
   }
 
-  /** It is not done. */
+  /** It is not done, and has no key of its own, where its headers may be newer than in the log. */
   #isWanted(offset: number): boolean {
-    return offset >= this.next || this.entries.has(offset)
+    const entry = this.entries.get(offset)
+    return entry === undefined ? offset >= this.next : !entry.kept
   }
 
   /** The message at `next`, when it is in memory and nothing is known of it. */

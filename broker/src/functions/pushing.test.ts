@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest'
-import { HEADER } from '../core/queues/headers.ts'
+import { HEADER, textHeader } from '../core/queues/headers.ts'
 import type { Received } from '../core/queues/queue-requests.ts'
 import { QueueBench, valuesOf } from '../testing/queue-fixtures.ts'
 import { settle } from '../testing/virtual-clock.ts'
@@ -83,6 +83,32 @@ describe('pushing', () => {
     await a.queue.removeConsumer(a.added)
     expect(await bench.figures()).toMatchObject({ ready: 0, inFlight: 0, delayed: 0 })
     expect(await bench.drain()).toEqual([])
+  })
+
+  test('megabytes of unsettled messages do not make each further one a read of its own', async () => {
+    const bench = await benchOf()
+    const values = numbers(1_000).map((number) => number.padEnd(4_096))
+    for (let at = 0; at < values.length; at += 20) await bench.send(values.slice(at, at + 20))
+    const read = vi.spyOn(bench.storage, 'read')
+    for (const id of ['first', 'next']) {
+      const { got, added, queue } = await consumer(bench, id, { credit: values.length })
+      await expect.poll(() => got.length).toBe(values.length)
+      expect(valuesOf(got)).toEqual(values)
+      await queue.removeConsumer(added)
+    }
+    expect(read.mock.calls.length).toBeLessThan(50)
+  })
+
+  test('a message keeps the headers that it was released with when one before it is read', async () => {
+    const bench = await benchOf()
+    await bench.send(numbers(2))
+    const given = await bench.receive({ max: 2 })
+    const release = { kind: 'release', delayMs: 0, failed: false } as const
+    await bench.settle(release, given.slice(0, 1))
+    await bench.settle({ ...release, headers: { why: 'busy' } }, given.slice(1))
+    await bench.own()
+    const again = await bench.receive({ max: 2 })
+    expect(again.map(({ record }) => textHeader(record, 'why'))).toEqual([undefined, 'busy'])
   })
 
   test('a single active consumer is followed by the next one', async () => {
