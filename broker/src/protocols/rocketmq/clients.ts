@@ -11,6 +11,7 @@ import { ANNOUNCE_MS, CLIENT_SILENCE_MS } from './limits.ts'
 import { type LiteChange, LiteSubscriptions } from './lite-subscriptions.ts'
 import { encodeCheck } from './mapping.ts'
 import { Namesakes, withGroups } from './namesakes.ts'
+import { Notices } from './notices.ts'
 import type { ConsumerData, SubscriptionData } from './packets.ts'
 import type { Check } from './shards/halves.ts'
 
@@ -99,9 +100,6 @@ const CHECK_MS = 10_000
 const ANSWER_MS = 10_000
 /** Longest time that a client keeps a message without a word about it, as other brokers have it. */
 const KEPT_MS_MAX = 3 * 3_600_000
-/** A group of this size hears of every change at once. */
-const FEW_MEMBERS = 16
-const PAUSE_MS_PER_MEMBER = 2
 const NOBODY: readonly string[] = []
 
 export class ClientTable {
@@ -113,8 +111,7 @@ export class ClientTable {
   readonly #groups = new Map<string, Map<string, number>>()
   /** By group, and then by broker and client id. Each pull asks for its group, and must not cost a look at every client. */
   readonly #consumers = new Map<string, Map<string, Consuming>>()
-  /** These groups have just had a notice, and the next one waits. */
-  readonly #pauses = new Map<string, { readonly timer: Timer; isOwed: boolean }>()
+  readonly #notices: Notices
   readonly #timers: Timer[] = []
   readonly lite: LiteSubscriptions
   /** These brokers have told of all their clients. */
@@ -128,6 +125,7 @@ export class ClientTable {
   constructor(options: ClientTableOptions) {
     this.#options = options
     this.#madeMs = options.clock.nowMs()
+    this.#notices = new Notices(options.clock, (group) => this.#notify(group))
     this.lite = new LiteSubscriptions(options.clock)
   }
 
@@ -141,7 +139,7 @@ export class ClientTable {
   stop(): void {
     this.#isStopped = true
     for (const timer of this.#timers) timer.cancel()
-    for (const { timer } of this.#pauses.values()) timer.cancel()
+    this.#notices.stop()
   }
 
   /** The clients of every broker; one that is connected to several comes once for each. */
@@ -252,7 +250,7 @@ export class ClientTable {
   /** Every member of the group looks at once which queues it may have. */
   rebalance(group: string): void {
     const { self: node, links } = this.#options
-    this.#tell(group)
+    this.#notices.tell(group)
     links.send({ node, kind: 'rebalance', clients: [], gone: [group] })
   }
 
@@ -401,7 +399,7 @@ export class ClientTable {
       this.#replace(node, [], NOBODY)
       this.#tellAll()
     }
-    if (kind === 'rebalance') for (const group of gone) this.#tell(group)
+    if (kind === 'rebalance') for (const group of gone) this.#notices.tell(group)
     else if (kind === 'check') this.#checkHere(check)
     else if (kind === 'push') this.#pushHere(push)
     else if (kind === 'all') this.#replace(node, clients, gone)
@@ -437,7 +435,7 @@ export class ClientTable {
     }
     if (known.size === 0) this.#byNode.delete(node)
     else this.#byNode.set(node, known)
-    for (const group of changed) this.#tell(group)
+    for (const group of changed) this.#notices.tell(group)
   }
 
   #index(place: string, old: Client | undefined, client: Client | undefined): void {
@@ -471,29 +469,13 @@ export class ClientTable {
     }
   }
 
-  /** Each member answers a notice by asking for all members, so a large group hears of many changes together. */
-  #tell(group: string): void {
-    const pause = this.#pauses.get(group)
-    if (pause !== undefined) {
-      pause.isOwed = true
-      return
-    }
+  #notify(group: string): number {
     const ids = new Set(this.consumersOf(group).map(({ client }) => client.clientId))
-    if (ids.size > FEW_MEMBERS) this.#pause(group, ids.size * PAUSE_MS_PER_MEMBER)
     for (const id of ids) {
       for (const channel of this.#here.get(id)?.consumersOf(group) ?? [])
         channel.groupChanged(group)
     }
-  }
-
-  #pause(group: string, ms: number): void {
-    if (this.#isStopped) return
-    const timer = this.#options.clock.after(ms, () => {
-      this.#pauses.delete(group)
-      if (pause.isOwed) this.#tell(group)
-    })
-    const pause = { timer, isOwed: false }
-    this.#pauses.set(group, pause)
+    return ids.size
   }
 
   #check(): void {
