@@ -168,6 +168,8 @@ export class GroupShard implements HostedGroups {
   }
 
   leave({ group: name, to, forever }: GroupLeave): Promise<void> {
+    // Thousands may wait for their turn, and would be given the messages of those before them.
+    this.#groups.get(name)?.mute(to)
     return this.#inTurn(name, async () => {
       const group = this.#groups.get(name)
       if (group === undefined) return

@@ -92,6 +92,13 @@ export class Group {
     return member
   }
 
+  /** The member is about to leave, and gets nothing more. */
+  mute(to: SessionAddress): void {
+    const member = this.members.get(to.session)
+    if (member?.consumer === undefined || isNewer(member.to.attachment, to.attachment)) return
+    this.queue.receivers.consumers.mute(member.consumer)
+  }
+
   /** Undefined: a newer connection has joined, or there is no such member. Else whether it has gone for good. */
   async leave(to: SessionAddress, forever: boolean): Promise<'gone' | 'away' | undefined> {
     const member = this.members.get(to.session)

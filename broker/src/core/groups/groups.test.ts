@@ -120,6 +120,24 @@ describe('a shared subscription', () => {
     },
   )
 
+  test('does not pass messages along members that leave at once', async () => {
+    const cluster = await clusterOf('a')
+    const join = vi.spyOn(GroupShard.prototype, 'join')
+    const leaving = await Promise.all(
+      numbers(10).map((name) => member(cluster, 'a', name, { acknowledges: false })),
+    )
+    const shard = join.mock.contexts[0] as GroupShard
+    const joined = join.mock.calls.map(([{ to }]) => to)
+    join.mockRestore()
+    await publish(cluster, 'a', 10)
+    const staying = await member(cluster, 'a', 'staying')
+    const left = joined.map((to) => shard.leave({ group: GROUP, to, forever: true }))
+    await during(cluster, Promise.all(left))
+    await cluster.clock.advance(100)
+    expect(sorted(staying.client.shared)).toEqual(numbers(10))
+    expect(leaving.flatMap(({ client }) => client.shared)).toHaveLength(10)
+  })
+
   test('is apart from other groups and from subscriptions of one session', async () => {
     const cluster = await clusterOf('a', 'b')
     const shared = await member(cluster, 'a', 'one')
