@@ -26,20 +26,14 @@ import {
 } from '../../../core/topics/topic-logs.ts'
 import { storedBytes } from '../codec/stored-message.ts'
 import type { Filter, Filters } from '../filters.ts'
-import {
-  BODY_BYTES_MAX,
-  FRESH_BYTES_MAX,
-  PARTIAL_POLL_MS,
-  POPPED_MAX,
-  PULL_BYTES,
-  RETRIES_MAX,
-} from '../limits.ts'
+import { BODY_BYTES_MAX, FRESH_BYTES_MAX, POPPED_MAX, PULL_BYTES, RETRIES_MAX } from '../limits.ts'
 import { toStored } from '../mapping.ts'
 import type { Asker, Pacer } from '../pacer.ts'
 import type { Answering } from './calls.ts'
 import { isLiteGroup, plainGroupOf } from './lite-groups.ts'
+import { LongPolls, type Poll } from './long-polls.ts'
 import type { CommittedOffset } from './offsets.ts'
-import { countInAnswer, encodeMessages, isTooLarge, passOverLarge, watch } from './partitions.ts'
+import { countInAnswer, encodeMessages, isTooLarge, passOverLarge } from './partitions.ts'
 
 export interface PopAsked {
   readonly asker?: Asker
@@ -154,6 +148,7 @@ const ORIGIN = { groupId: '', resets: 0, startOffset: undefined }
 export class Pops implements Pick<Answering, keyof PopCalls> {
   readonly #options: PopsOptions
   readonly #shares: SharePartitions
+  readonly #polls: LongPolls
   /** Most retries, by group, as members have brought them along. */
   #retriesMax = new Map<string, number>()
   /** The same of as many groups before those, and of all that have a queue open: their leases end without a request. */
@@ -162,6 +157,7 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
 
   constructor(options: PopsOptions) {
     this.#options = options
+    this.#polls = new LongPolls(options.clock)
     this.#shares = options.newShares({
       limits: (group) => ({
         lockMs: LOCK_MS,
@@ -193,10 +189,12 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
   }
 
   readonly pop: Answering['pop'] = (asked, { signal }) =>
-    this.#waitFor(asked, signal, (queue, most) => this.#take(queue, asked, most))
+    this.#waitFor(asked, { signal, line: () => lineOf(asked) }, (queue, most) =>
+      this.#take(queue, asked, most),
+    )
 
   readonly peek: Answering['peek'] = (asked, { signal }) =>
-    this.#waitFor(asked, signal, (queue, most) => peek(queue, asked, most))
+    this.#waitFor(asked, { signal }, (queue, most) => peek(queue, asked, most))
 
   readonly rewind: Answering['rewind'] = async (asked) => {
     const queue = await this.open(asked)
@@ -213,37 +211,22 @@ export class Pops implements Pick<Answering, keyof PopCalls> {
 
   async #waitFor(
     asked: PopAsked,
-    signal: AbortSignal | undefined,
+    { signal, line }: Pick<Poll<Found>, 'signal' | 'line'>,
     find: (queue: Queue, most: number) => Promise<readonly Found[]>,
   ) {
-    const { clock } = this.#options
+    const { group, topic, partitions, waitMs, isFromFirst } = asked
     this.noteRetries(asked)
-    let untilMs = clock.nowMs() + asked.waitMs
-    for (;;) {
-      const opened = await Promise.all(
-        asked.partitions.map((partition) =>
-          this.open({ group: asked.group, topic: asked.topic, partition }, asked.isFromFirst),
+    const found = await this.#polls.wait({
+      waitMs,
+      signal,
+      line,
+      open: () =>
+        Promise.all(
+          partitions.map((partition) => this.open({ group, topic, partition }, isFromFirst)),
         ),
-      )
-      const queues = opened.filter((queue) => queue !== undefined)
-      if (queues.length === 0) throw new BrokerError('UNAVAILABLE', 'no queue is served here')
-      // A shard that was lost while the group was loaded would wake nobody.
-      if (queues.some(({ served }) => served.isLost)) continue
-      if (queues.length < opened.length)
-        untilMs = Math.min(untilMs, clock.nowMs() + PARTIAL_POLL_MS)
-      const news = watch(
-        (tell) =>
-          queues.flatMap(({ served, share }) => [served.onGrowth(tell), share.onAvailable(tell)]),
-        signal,
-      )
-      const found = await this.collect(queues, { asked, signal }, find).catch(news.fail)
-      const isLate = clock.nowMs() >= untilMs || signal?.aborted === true
-      if (found.length > 0 || isLate) {
-        news.stop()
-        return this.told(found, asked)
-      }
-      await news.within(untilMs - clock.nowMs(), clock)
-    }
+      look: (queues) => this.collect(queues, { asked, signal }, find),
+    })
+    return this.told(found, asked)
   }
 
   /** Reads one queue after the other, until the answer may have no room for more, or nobody waits for it. */
@@ -496,4 +479,9 @@ export function rejectLarge(served: PartitionLog, record: StoredRecord) {
 
 export function verdictOn(offset: number, verdict: Verdict) {
   return { first: offset, last: offset, verdicts: [verdict] }
+}
+
+/** Filters make no difference, since a message that one member leaves out is done for all. */
+function lineOf({ group, topic, partitions, isOrdered }: PopAsked): string {
+  return `${topic} ${partitions.toSorted()} ${isOrdered} ${group}`
 }
