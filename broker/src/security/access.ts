@@ -91,6 +91,8 @@ export class Access {
   #byName: Sorted['byName']
   /** The rules that are not in `#byName`, as they read for this client. */
   #mine: readonly Rule[] = []
+  /** Holds both kinds, once a question has needed them all. */
+  #all: readonly Rule[] | undefined
   /** No rule asks for QoS or retain. */
   #isPlain = true
   readonly #decisions = new Map<string, boolean>()
@@ -192,7 +194,12 @@ export class Access {
   #about(name: string | undefined): readonly Rule[] {
     this.#refresh()
     if (this.#byName === undefined) return this.#mine
-    const named = name === undefined ? [...this.#byName.values()].flat() : this.#byName.get(name)
+    if (name !== undefined) return this.#mineWith(this.#byName.get(name))
+    this.#all ??= this.#mineWith([...this.#byName.values()].flat())
+    return this.#all
+  }
+
+  #mineWith(named: readonly Rule[] | undefined): readonly Rule[] {
     return named?.filter((rule) => this.#isForHost(rule)).concat(this.#mine) ?? this.#mine
   }
 
@@ -216,6 +223,7 @@ export class Access {
     this.#decisions.clear()
     const { byName, others } = sorted(rules)
     this.#byName = byName
+    this.#all = undefined
     this.#mine = others.flatMap((rule) => {
       if (!this.#isForHost(rule)) return []
       if (subjectOf(rule) !== 'address') return [rule]
@@ -246,7 +254,8 @@ function sorted(rules: readonly Rule[]): Sorted {
   for (const rule of rules) {
     const { pattern } = rule
     if (rule.matches !== undefined || rule.prefix || /[+#*%]/.test(pattern)) others.push(rule)
-    else byName.set(pattern, [...(byName.get(pattern) ?? []), rule])
+    else if (byName.has(pattern)) byName.get(pattern)?.push(rule)
+    else byName.set(pattern, [rule])
   }
   sortedBefore.set(rules, { byName, others })
   return { byName, others }

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { ResourceCache } from '../cluster/resource-cache.ts'
 import { Access, type Rule } from './access.ts'
 import { type Anonymous, Authenticator, type Credentials } from './authenticator.ts'
@@ -276,6 +276,16 @@ describe('Access', () => {
       it.maySubscribe('t3'),
     ]).not.toContain(false)
     expect(reads).toBe(0)
+  })
+
+  test('a client gathers all its rules once, and again when they have changed', () => {
+    const host = vi.fn()
+    let rules = [...many, Object.defineProperty(allow('all', 'tenants/x/q'), 'host', { get: host })]
+    const it = new Access('ann', { clientId: 'c', address: '::1' }, () => rules)
+    expect([it.isInvitedTo('x'), it.isInvitedTo('y')]).toEqual([true, false])
+    expect(host).toHaveBeenCalledTimes(1)
+    rules = many
+    expect(it.isInvitedTo('x')).toBe(false)
   })
 
   test('any two rules decide among many others as they do alone', () => {
