@@ -1,4 +1,5 @@
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { Messaging } from '../../core/messaging.ts'
 import { Access } from '../../security/access.ts'
 import type { Backend } from '../../security/backends/backend.ts'
 import { hashPassword } from '../../security/password-hash.ts'
@@ -139,6 +140,19 @@ describe('rights that change', () => {
     expect(tried).not.toHaveBeenCalled()
     deny('calm/#')
     expect((await ann.next('disconnect')).reasonCode).toBe(ReasonCode.notAuthorized)
+  })
+
+  test('hold for a subscription that waits for its claim', async () => {
+    users('ann')
+    const ann = await bench.connected({}, as('ann'))
+    const claim = vi.spyOn(Messaging.prototype, 'claim').mockImplementationOnce(async () => {
+      deny('sole/#')
+      await bench.connected({}, as('ann'))
+      return true
+    })
+    onTestFinished(() => claim.mockRestore())
+    const { granted } = await ann.subscribe('$exclusive/sole/a', 1)
+    expect(granted).toEqual([ReasonCode.notAuthorized])
   })
 
   test('end a subscription that is denied at its QoS only', async () => {

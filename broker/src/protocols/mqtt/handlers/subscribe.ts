@@ -6,7 +6,7 @@ import { effectiveQos } from '../../../core/message.ts'
 import { filterMatches } from '../../../core/messaging.ts'
 import { qualifiedFilter } from '../../../core/tenants.ts'
 import type { Connected } from '../connected.ts'
-import { toSubscription } from '../mapping.ts'
+import { ruledFilter, toSubscription } from '../mapping.ts'
 import { ReasonCode, type SubscribePacket, type SubscriptionRequest } from '../packets.ts'
 import { isFilter } from '../rewrite.ts'
 import type { MqttSession } from '../session.ts'
@@ -53,7 +53,16 @@ async function subscribeAndAnswer(
   if (connected.session.durable && session.services.messaging.isStorageExhausted) {
     for (const each of all) each.refusal ??= ReasonCode.quotaExceeded
   }
-  if (all.some(({ isExclusive }) => isExclusive)) await claim(session, connected, all)
+  if (all.some(({ isExclusive }) => isExclusive)) {
+    await claim(session, connected, all)
+    // A change of rules meanwhile has not seen these subscriptions.
+    for (const each of all) {
+      const { filter, qos } = each.subscription
+      if (each.refusal !== undefined) continue
+      const isDenied = connected.access?.maySubscribe(ruledFilter(filter), qos) === false
+      if (isDenied) each.refusal = ReasonCode.notAuthorized
+    }
+  }
   const accepted = all.filter(({ refusal }) => refusal === undefined)
   const fresh = new Map<Asked, boolean>()
   try {
