@@ -31,7 +31,7 @@ function seekAmong(...brokers: Answer[]) {
     call.mockRestore()
     cluster.stop()
   })
-  return cluster.seekGroup({ name: 'g', offsets: [] }, { by: 'ann' })
+  return cluster.seekGroup({ name: 'g', offsets: [] }, { by: 'ann', from: '' })
 }
 
 test("a group's coordinator is heard although other brokers are away", async () => {
