@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { SharePartition } from '../../core/shares/share-partitions.ts'
 import { RocketMqBench, type RocketMqClient } from '../../testing/rocketmq-fixtures.ts'
+import { PARTIAL_POLL_MS } from './limits.ts'
 
 const [SEND, POP] = [10, 200_050]
 
@@ -32,7 +33,7 @@ async function setUp() {
       producer.send(SEND, { topic: 't', queueId: '0' }, Buffer.from('x'))
     await pass()
   }
-  return { consumer, pass, pop, send }
+  return { bench, consumer, pass, pop, send }
 }
 
 const served = ({ received }: RocketMqClient) => received.filter(({ code }) => code === 0).length
@@ -69,4 +70,18 @@ test('a pop stands behind none of another queue or group', async () => {
   await pop(1, { queueId: '0' })
   await send(1)
   expect(served(consumer)).toBe(2)
+})
+
+test('all pops of a line end soon when one of their queues has moved', async () => {
+  const { bench, consumer, pass, pop, send } = await setUp()
+  await pop(100)
+  const { topics } = bench.services
+  const serve = topics.serve.bind(topics)
+  vi.spyOn(topics, 'serve').mockImplementation(async (topic, partition) =>
+    partition === 1 ? undefined : serve(topic, partition),
+  )
+  // The bench has one shard, so a message stands in for the loss that wakes those who watch.
+  await send(1)
+  await pass(PARTIAL_POLL_MS)
+  expect(consumer.received.length).toBe(100)
 })

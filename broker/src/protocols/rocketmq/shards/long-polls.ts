@@ -52,15 +52,20 @@ export class LongPolls {
         if (queues.length === 0) throw new BrokerError('UNAVAILABLE', 'no queue is served here')
         // A shard that was lost while the group was loaded would wake nobody.
         if (queues.some(({ served }) => served.isLost)) continue
-        if (queues.length < opened.length)
+        const isPartial = queues.length < opened.length
+        if (isPartial) {
           untilMs = Math.min(untilMs, clock.nowMs() + PARTIAL_POLL_MS)
+          // The polls behind it miss the queue too, and learn of that only by a look.
+          if (place !== undefined) this.#leave(place)
+          place = undefined
+        }
         let news = watchQueues(queues, signal)
         const found = await look(queues).catch(news.fail)
         if (found.length > 0 || clock.nowMs() >= untilMs || signal?.aborted === true) {
           news.stop()
           return found
         }
-        place ??= line && this.#join(line())
+        if (!isPartial) place ??= line && this.#join(line())
         if (place?.line.behind.has(place)) {
           news.stop()
           news = watchLine(place, signal)
