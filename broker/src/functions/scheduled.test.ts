@@ -54,6 +54,17 @@ describe('messages that are published at a time', () => {
     }
   })
 
+  test('are not cancelled past their time, even before this owner has begun with them', async () => {
+    const cluster = new CoreCluster(createMemoryStorage(), 1)
+    const { messaging } = cluster.join('a')
+    await cluster.ownAll(() => 'a')
+    const now = cluster.clock.wallMs()
+    await messaging.schedule(messageTo('t/a', ''), now + 10)
+    const handle = await messaging.schedule(messageTo('t/a', ''), now + 11)
+    await cluster.clock.advance(12)
+    expect(await messaging.unschedule('t/a', handle)).toBe(false)
+  })
+
   test('go in rounds of 4 ms while they fall due without a break, and on time after one', async () => {
     const cluster = new CoreCluster(createMemoryStorage(), 4)
     cluster.join('a')

@@ -61,6 +61,8 @@ export class Scheduled implements HostedSchedule {
   }
 
   async cancel(handle: string, address: string): Promise<boolean> {
+    // A handle begins with its time. The owner before may have published the message since then.
+    if (Number.parseInt(handle, 10) <= this.#options.clock.wallMs()) return false
     const isMeant = (record: NewRecord): boolean =>
       address === '' || messageOf(record, 0).address === address
     const isCancelled = await this.#delay.cancel(handle, isMeant)
